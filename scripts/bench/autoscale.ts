@@ -10,7 +10,7 @@
 // No successor is destroyed then, because older versions do not survive that.
 
 import { parseArgs } from "node:util";
-import type { ToleranceView } from "../../src/base/tolerance_view.ts";
+import type { ToleranceView } from "../../src/base/views/tolerance_view.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";

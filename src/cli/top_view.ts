@@ -1,6 +1,6 @@
 // Pure functions that compute statistics from consecutive cluster samples and render `kv top`.
 
-import { computeLoadRates, type LoadCounts, sumLoads } from "../base/load_view.ts";
+import { computeLoadRates, type LoadCounts, sumLoads } from "../base/views/load_view.ts";
 import type { ClusterView } from "../client/mod.ts";
 import { durationText, formatCount, sizeText, tableLines, truncate } from "./format.ts";
 import { newestView, type NodeResponse } from "./endpoints.ts";

@@ -1,7 +1,7 @@
 // Health checks that derive findings from a dashboard view: lost quorum, missing leaders, stuck
 // locks, unreachable members, exhausted resources and damaged replicas. All are pure functions.
 
-import { reportsDamage } from "../base/replica_trouble.ts";
+import { reportsDamage } from "../base/views/replica_trouble.ts";
 import {
   capitalize,
   dataPartitions,

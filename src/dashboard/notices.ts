@@ -1,8 +1,8 @@
 // Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
 // members, mixed versions and small clusters. All are pure functions.
 
-import { MORE_PARTITIONS_ADVICE } from "../base/load_view.ts";
-import { describeOverload } from "../base/overload_view.ts";
+import { MORE_PARTITIONS_ADVICE } from "../base/views/load_view.ts";
+import { describeOverload } from "../base/views/overload_view.ts";
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, describeMove, duration, isCopy, list } from "./format.ts";

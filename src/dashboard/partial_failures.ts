@@ -1,7 +1,7 @@
 // Health checks for failures that are not those of one whole node: lost zones, broken links,
 // stalled disks and members whose state is unknown. All are pure functions.
 
-import { describeMargins, lacksReplicas } from "../base/tolerance_view.ts";
+import { describeMargins, lacksReplicas } from "../base/views/tolerance_view.ts";
 import { capitalize, type Finding, isUnreachable } from "./finding.ts";
 import { counted, list, partitionsText } from "./format.ts";
 import type { DashboardView } from "./view.ts";

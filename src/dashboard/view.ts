@@ -1,12 +1,12 @@
 // Types of the cluster view that a node streams to its dashboard, and the function that applies a
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
-import type { MemoryUse } from "../base/memory_accounts.ts";
+import type { MemoryUse } from "../base/views/memory_accounts.ts";
 import type { CacheRule } from "../base/cache_rules.ts";
-import type { LoadCounts } from "../base/load_view.ts";
-import type { ResponseCounts } from "../base/response_counts.ts";
-import type { TieringView } from "../base/tiering_view.ts";
-import type { ToleranceView } from "../base/tolerance_view.ts";
+import type { LoadCounts } from "../base/views/load_view.ts";
+import type { ResponseCounts } from "../base/views/response_counts.ts";
+import type { TieringView } from "../base/views/tiering_view.ts";
+import type { ToleranceView } from "../base/views/tolerance_view.ts";
 
 /** Index of a member in {@linkcode DashboardView.members}. */
 type MemberIndex = number;

@@ -31,7 +31,7 @@ import {
   MEMORY_ACCOUNTS,
   type MemoryAccount,
   type MemoryBalances,
-} from "../base/memory_accounts.ts";
+} from "../base/views/memory_accounts.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ConnectionBudget } from "./connection_budget.ts";
 

@@ -2,8 +2,8 @@
 
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
-import type { LoadCounts } from "../base/load_view.ts";
-import type { MemoryUse } from "../base/memory_accounts.ts";
+import type { LoadCounts } from "../base/views/load_view.ts";
+import type { MemoryUse } from "../base/views/memory_accounts.ts";
 import type { PeerStatus } from "../transport/mod.ts";
 import type { ValueStats } from "../values/mod.ts";
 import type { TieringView } from "./api/api_types.ts";

@@ -2,7 +2,7 @@
 // listed explicitly, so that a new field of the configuration cannot leak a secret.
 
 import { crc32 } from "node:zlib";
-import type { Settings } from "../base/settings_view.ts";
+import type { Settings } from "../base/views/settings_view.ts";
 import type { NodeConfig } from "./config.ts";
 
 const UNITS_MS = [["d", 86_400_000], ["h", 3_600_000], ["m", 60_000], ["s", 1000]] as const;

@@ -3,8 +3,8 @@
 import type { CacheRule } from "../base/cache_rules.ts";
 import type { EdgesView } from "../base/edge_report.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
-import type { Settings } from "../base/settings_view.ts";
-import type { ToleranceView } from "../base/tolerance_view.ts";
+import type { Settings } from "../base/views/settings_view.ts";
+import type { ToleranceView } from "../base/views/tolerance_view.ts";
 import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api/api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
 import type { EdgeReports } from "./report/edge_reports.ts";

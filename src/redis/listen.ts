@@ -4,7 +4,7 @@
 import type { Address } from "../platform/ports.ts";
 import { drawFirstClientId } from "./client_directory.ts";
 import { monitorCutOff } from "./cut_off.ts";
-import { recoverScripts } from "./lua/script_recovery.ts";
+import { copyPeerState } from "./peer_state.ts";
 import { RedisServer, type RedisServerOptions } from "./server.ts";
 
 export interface ListenAddresses {
@@ -53,7 +53,7 @@ export async function startRedisServer(
   // Without a cluster-mode port, advertise the standalone port, which serves every key.
   const announced = strict === undefined ? address : ports.advertise;
   const monitor = monitorCutOff(server.context);
-  const recovery = recoverScripts(server.context);
+  const recovery = copyPeerState(server.context);
   const stop = (graceMs: number) => {
     monitor.stop();
     recovery.stop();

@@ -1,6 +1,6 @@
 // Describes the flags that are no part of a node's configuration, for `node/settings.ts`.
 
-import type { Settings } from "../base/settings_view.ts";
+import type { Settings } from "../base/views/settings_view.ts";
 import type { Flags } from "./flag_values.ts";
 import type { SecurityFlags } from "./security.ts";
 

@@ -1,7 +1,7 @@
 // Tests the load rates of the heat map, and the warning about members that lead nothing.
 
 import { assertEquals } from "@std/assert";
-import { findIdleMembers, NO_LOAD } from "../../src/base/load_view.ts";
+import { findIdleMembers, NO_LOAD } from "../../src/base/views/load_view.ts";
 import { LoadRates } from "../../src/dashboard/page/load_rates.ts";
 
 Deno.test("rates add up a partition's replicas, survive a restart and omit older members", () => {

@@ -6,14 +6,14 @@ import {
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SIZE_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import { ClientConnection } from "../../src/redis/connection.ts";
+import { ClientConnection } from "../../src/redis/connection/connection.ts";
 import { REPLY_TOO_LARGE } from "../../src/redis_data/budget.ts";
 import { OK, PushReply } from "../../src/redis_data/resp/reply.ts";
 import { runTurns } from "../support/virtual_clock.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
 import { FakeSocket, sizedReply, until } from "./doubles.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
-import { ConnectionSet } from "../../src/redis/connection_set.ts";
+import { ConnectionSet } from "../../src/redis/connection/connection_set.ts";
 
 async function connect(handlers = {}) {
   const { context, clock } = await openContext(handlers);

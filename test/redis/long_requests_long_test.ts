@@ -73,11 +73,11 @@ Deno.test("other clients proceed beside an endless script, also on its keys", as
   await using test = await TestRedisServer.open({ clock });
   const [runner, other] = [await test.client(), await test.client()];
   const running = runner.pipeline([["EVAL", `${ENDLESS} return 1`, 1, "l"], ["RPUSH", "l", "b"]]);
-  await waitFor(() => test.door.longTurns.size === 1);
+  await waitFor(() => test.door.longScheduler.size === 1);
   assertEquals(await other.call("RPUSH", "l", "a"), 1);
   assertEquals(await other.call("EVAL", "return redis.call('LLEN', KEYS[1])", 1, "l"), 1);
   clock.isOver = true;
-  assertEquals([await running, test.door.longTurns.size], [[1, 2], 0]);
+  assertEquals([await running, test.door.longScheduler.size], [[1, 2], 0]);
 });
 
 Deno.test("a long script calls commands inside pcall, callbacks and error handlers", async () => {
@@ -108,7 +108,7 @@ Deno.test("one token cannot occupy all long requests", async () => {
   await using test = await TestRedisServer.open({ clock, access: BY_PREFIX });
   const greedy = await Promise.all(times(5, () => logIn(test, "ann")));
   const running = greedy.map((client) => client.call("EVAL", ENDLESS, 0));
-  await waitFor(() => test.door.longTurns.size === 5);
+  await waitFor(() => test.door.longScheduler.size === 5);
   assertEquals(await (await logIn(test, "bob")).call("EVAL", `${LINGER} return 7`, 0), 7);
   clock.isOver = true;
   await Promise.all(running);
@@ -206,7 +206,7 @@ Deno.test("SCRIPT KILL ends a script of the caller's token, without effect", asy
   );
   const script = `redis.call('SET', KEYS[1], 1) ${ENDLESS}`;
   const running = runner.pipeline([["EVAL", script, 1, "ann:k"], ["GET", "ann:k"]]);
-  await waitFor(() => test.door.longTurns.size === 1);
+  await waitFor(() => test.door.longScheduler.size === 1);
   await assertRejects(() => bob.call("SCRIPT", "KILL"), ServerError, "NOTBUSY");
   assertEquals(await ann.call("SCRIPT", "KILL"), "OK");
   assertEquals(codes(await running), ["ERR", null]);
@@ -218,10 +218,10 @@ Deno.test("CLIENT KILL ends the long requests of a connection, also those that w
   const running = runners.map((one) =>
     one.pipeline(times(2, () => ["EVAL", ENDLESS, 0])).catch(String)
   );
-  await waitFor(() => test.door.longTurns.size === 6);
+  await waitFor(() => test.door.longScheduler.size === 6);
   assertEquals(await (await test.client()).call("CLIENT", "KILL", "TYPE", "normal"), 6);
   await Promise.all(running);
-  await waitFor(() => test.door.longTurns.size === 0);
+  await waitFor(() => test.door.longScheduler.size === 0);
 });
 
 Deno.test("a script outlives its client's disconnect for a grace period only", async () => {
@@ -232,12 +232,12 @@ Deno.test("a script outlives its client's disconnect for a grace period only", a
     clock.isOver = false;
     const runner = await test.client();
     runner.call("EVAL", `${ENDLESS} redis.call('SET', KEYS[1], 1)`, 1, key).catch(String);
-    await waitFor(() => test.door.longTurns.size === 1);
+    await waitFor(() => test.door.longScheduler.size === 1);
     runner.close();
-    for (let i = 0; i < 10; i++) await test.door.longTurns.awaitTurn();
+    for (let i = 0; i < 10; i++) await test.door.longScheduler.awaitTurn();
     clock.advanceSync(REDIS_LONG_GRACE_MS - (expected === null ? 0 : 1));
     clock.isOver = expected !== null;
-    await waitFor(() => test.door.longTurns.size === 0);
+    await waitFor(() => test.door.longScheduler.size === 0);
     assertEquals(await observer.call("GET", key), expected);
   }
 });
@@ -266,9 +266,9 @@ Deno.test("long requests that wait count against the memory of all connections",
   // The node may close any of the connections, so the number of requests need not grow after that.
   let isAnyClosed = false;
   const start = async (...words: string[]) => {
-    const size = test.door.longTurns.size;
+    const size = test.door.longScheduler.size;
     const reply = (await test.client()).call(...words).catch(() => (isAnyClosed = true, "closed"));
-    await waitFor(() => isAnyClosed || test.door.longTurns.size > size);
+    await waitFor(() => isAnyClosed || test.door.longScheduler.size > size);
     return { reply };
   };
   const started = [];

@@ -19,7 +19,7 @@ const FAT_COUNT = 24;
 function run(collection, ...words) {
   const cursors = { find: () => undefined, advance: () => "0" };
   const context = { random: new SeededRandom(1), cursors };
-  const access = COMMAND_TABLE.named(words[0]).edit({ words, context });
+  const access = COMMAND_TABLE.named(words[0]).collection({ words, context });
   const steps = access.run({ find: () => collection, changed() {} }, 0);
   let stepBytes = 0;
   for (let pauses = 0;; pauses++) {
@@ -73,7 +73,7 @@ Deno.test("XCLAIM pauses while it parses its IDs", () => {
   const stream = new Stream([], new Map([["g", new ConsumerGroup("0-0", 0)]]));
   const ids = Array.from({ length: 30_000 }, (_, i) => `1-${i}`);
   const words = ["xclaim", "k", "g", "c", "0", ...ids, "WRONG"];
-  const steps = COMMAND_TABLE.named("xclaim").edit({ words }).run({
+  const steps = COMMAND_TABLE.named("xclaim").collection({ words }).run({
     find: () => stream,
     wallOffsetMs: () => 0,
   }, 0);

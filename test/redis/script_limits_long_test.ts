@@ -25,7 +25,7 @@ class SteppingClock extends ManualClock {
 async function openWithSteppingClock(longStepMs = 1): Promise<TestRedisServer> {
   const clock = new SteppingClock();
   const test = await TestRedisServer.open({ clock, cpuSeconds: undefined });
-  clock.stepMs = () => test.door.longTurns.size > 0 ? longStepMs : 1;
+  clock.stepMs = () => test.door.longScheduler.size > 0 ? longStepMs : 1;
   return test;
 }
 

@@ -1,13 +1,13 @@
 // Tests how a connection that several tasks share waits for them after a commit.
 
 import { assert, assertEquals } from "@std/assert";
-import { ClientConnection } from "../../src/redis/connection.ts";
+import { ClientConnection } from "../../src/redis/connection/connection.ts";
 import { OK } from "../../src/redis_data/resp/reply.ts";
 import { runTurns, VirtualClock } from "../support/virtual_clock.ts";
 import { FakeSocket } from "./doubles.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
-import { ConnectionSet } from "../../src/redis/connection_set.ts";
+import { ConnectionSet } from "../../src/redis/connection/connection_set.ts";
 
 async function connect() {
   const clock = new VirtualClock({ runsDeferred: true });

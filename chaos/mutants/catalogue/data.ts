@@ -138,7 +138,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     name: "txn-applied-in-part",
     breaks: "transactions are serializable",
     seenIn: "a transaction that stops at its first failing operation without rolling back",
-    file: "src/store/legacy_txn.ts",
+    file: "src/store/simple_txn.ts",
     target:
       "  const results = operations.map((operation) => applyOperation(state, operation, renderer));",
     replacement: `  const results: TxnOperationResult[] = [];

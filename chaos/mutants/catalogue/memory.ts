@@ -149,7 +149,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "stalled-redis-upload-stays",
     breaks: "a stalled upload has a deadline",
-    file: "src/redis/connection.ts",
+    file: "src/redis/connection/connection.ts",
     target: "REDIS_READ_SIZE_BYTES_MAX || this.#admission?.isUploading",
     replacement: "REDIS_READ_SIZE_BYTES_MAX",
     recipe: byScenario("trickles"),
@@ -157,7 +157,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "large-redis-replies-never-wait",
     breaks: "the unsent replies fit the memory limit",
-    file: "src/redis/reply_memory.ts",
+    file: "src/redis/connection/reply_memory.ts",
     target:
       "if (!this.budget.tryResize(this.#allotment, this.#measure(reservedBytes))) return false;",
     replacement: "this.budget.resize(this.#allotment, this.#measure(reservedBytes));",
@@ -190,7 +190,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "queued-commands-outside-the-ledger",
     breaks: "open transactions are bounded",
-    file: "src/redis/admission.ts",
+    file: "src/redis/connection/admission.ts",
     target: "this.#client.transaction?.sizeBytes ?? 0, REDIS",
     replacement: "0, REDIS",
     recipe: byScenario("commit"),
@@ -198,7 +198,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "idle-transaction-is-disconnected",
     breaks: "a client may pause in a transaction",
-    file: "src/redis/admission.ts",
+    file: "src/redis/connection/admission.ts",
     target: "this.#permit.fillsShare && this.#gate.isShortOfMemory",
     replacement: "this.#permit.fillsShare",
     recipe: byScenario("idle"),

@@ -20,7 +20,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     theme: "sustained-load",
     breaks: "a long request lets other clients proceed",
     file: "src/redis/scheduling/long_request.ts",
-    target: "        await turns.awaitTurn();",
+    target: "        await scheduler.awaitTurn();",
     replacement: "        await Promise.resolve(turns);",
   },
   {
@@ -128,7 +128,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     name: "token-takes-all-long-requests",
     theme: "sustained-load",
     breaks: "one token cannot occupy all long requests",
-    file: "src/redis/scheduling/long_turns.ts",
+    file: "src/redis/scheduling/long_scheduler.ts",
     target: "owner === undefined || ownCount === 0 ||",
     replacement: "owner === undefined || ownCount >= 0 ||",
   },

@@ -6,7 +6,7 @@
 // the destroyed machines. The last event moves them away, so that they do not count as growth.
 // The node's share of the requests and leaders can still differ between the windows.
 
-import type { ToleranceView } from "../../../src/base/tolerance_view.ts";
+import type { ToleranceView } from "../../../src/base/views/tolerance_view.ts";
 import { clusterView, type TestNode } from "../../support/cluster.ts";
 import { sleep, until } from "../../support/wait.ts";
 import type { Application } from "./application.ts";

@@ -2,7 +2,7 @@
 // `transactions` and `endpoint`.
 
 import { type Command, InvalidArgumentError } from "commander";
-import { sumLoads } from "../../base/load_view.ts";
+import { sumLoads } from "../../base/views/load_view.ts";
 import { compareNames } from "../../base/names.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";

@@ -1,7 +1,7 @@
 // Implements `endpoint settings`, and the warning of `status` about settings that differ.
 
 import { compareNames } from "../../base/names.ts";
-import type { SettingsView, SettingValue } from "../../base/settings_view.ts";
+import type { SettingsView, SettingValue } from "../../base/views/settings_view.ts";
 import type { Context } from "../context.ts";
 import { type NodeResponse, queryCluster } from "../endpoints.ts";
 import { EXIT, Exit } from "../exit.ts";

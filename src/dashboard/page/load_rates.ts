@@ -1,6 +1,11 @@
 // Derives rates of reads, writes and bytes from the replicas' cumulative counts.
 
-import { computeLoadRates, type LoadCounts, NO_LOAD, sumLoads } from "../../base/load_view.ts";
+import {
+  computeLoadRates,
+  type LoadCounts,
+  NO_LOAD,
+  sumLoads,
+} from "../../base/views/load_view.ts";
 import type { DashboardView, PartitionRow } from "../view.ts";
 
 /** Sliding window. Reports are up to a second old, so a shorter window would jitter. */

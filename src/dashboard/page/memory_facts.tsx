@@ -3,7 +3,11 @@
 /// <reference lib="dom" />
 // Where a member's memory goes: its data, its overhead and the accounts of its ledger.
 
-import { MEMORY_ACCOUNTS, type MemoryAccount, type MemoryUse } from "../../base/memory_accounts.ts";
+import {
+  MEMORY_ACCOUNTS,
+  type MemoryAccount,
+  type MemoryUse,
+} from "../../base/views/memory_accounts.ts";
 import { bytes } from "../format.ts";
 import { Fact } from "./partition_map.tsx";
 

@@ -2,7 +2,7 @@
 // counters and histograms.
 
 import { DURATION_BOUNDS_SECONDS } from "../../base/histogram.ts";
-import type { ResponseCounts } from "../../base/response_counts.ts";
+import type { ResponseCounts } from "../../base/views/response_counts.ts";
 import type { DashboardView, OperationStatsRow, WorkName } from "../view.ts";
 
 /** The chart series. `other` combines several operation types. */

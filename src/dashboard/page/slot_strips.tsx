@@ -4,7 +4,7 @@
 // Heat map of the load, with one strip per node that shows the hash slots that it leads or serves.
 
 import { useState } from "hono/jsx/dom";
-import { type LoadCounts, sumLoads } from "../../base/load_view.ts";
+import { type LoadCounts, sumLoads } from "../../base/views/load_view.ts";
 import type { DashboardView, PartitionRow } from "../view.ts";
 import { bytes, counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";

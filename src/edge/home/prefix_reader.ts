@@ -16,7 +16,7 @@ import { isJson } from "../../http/value_format.ts";
 import { COLLECTION_MARKER, type StoredValue } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import type { Change, HomeMap } from "../copy/contents.ts";
-import type { Link, OwnRequest } from "./link.ts";
+import type { OwnRequest, UpstreamPool } from "./upstream_pool.ts";
 import { decodeRejection, FollowError, OutrunError } from "./problems.ts";
 
 /** Time without a byte after which a page or a poll has failed. Home gives up after 5 s. */
@@ -103,13 +103,13 @@ export class PrefixReader {
 
   /** Reads a page linearizably. */
   async readPage(
-    link: Link,
+    pool: UpstreamPool,
     home: HomeMap,
     cursor: string | undefined,
     signal: AbortSignal,
   ): Promise<Page> {
     const from = cursor === undefined ? "" : `&cursor=${cursor}`;
-    const text = await this.#get(link, {
+    const text = await this.#get(pool, {
       target: `/keys?${this.#selector}&limit=${SCAN_LIMIT_MAX}${from}`,
       headers: { accept: `application/json;max-bytes=${this.#transferBytes}` },
       signal,
@@ -127,7 +127,7 @@ export class PrefixReader {
 
   /** Polls for changes, and reports the proxy's state with the request. */
   async poll(
-    link: Link,
+    pool: UpstreamPool,
     home: HomeMap,
     { after, isPeek, waitMs = 0, ...rest }: PollRequest,
   ): Promise<Poll> {
@@ -136,7 +136,7 @@ export class PrefixReader {
       : `&after=${watchCursor(positionsAt(after))}.${clusterIdSuffix(home)}`;
     const sent = this.#deps.ages.now();
     // A node that is too old rejects `wait`.
-    const text = await this.#get(link, {
+    const text = await this.#get(pool, {
       target: `/watch?${this.#selector}&until=now&wait=${waitMs / 1000}${
         isPeek ? "&keysOnly" : ""
       }${cursor}`,
@@ -165,7 +165,7 @@ export class PrefixReader {
     };
   }
 
-  async #get(link: Link, request: Omit<OwnRequest, "silenceMsMax">): Promise<string> {
+  async #get(pool: UpstreamPool, request: Omit<OwnRequest, "silenceMsMax">): Promise<string> {
     const { ages, credentials } = this.#deps;
     const headers = { ...credentials(), ...request.headers };
     let head: Timestamp | undefined;
@@ -176,7 +176,7 @@ export class PrefixReader {
         Math.max(TRANSFER_BYTES_MIN, factor * this.#transferBytes),
       );
     try {
-      const text = await link.get({ ...request, headers, onHead, silenceMsMax: SILENCE_MS_MAX });
+      const text = await pool.get({ ...request, headers, onHead, silenceMsMax: SILENCE_MS_MAX });
       const durationMs = ages.since(head!);
       if (durationMs > 2 * TRANSFER_MS) resize(1 / 2);
       else if (durationMs < TRANSFER_MS && text.length >= this.#transferBytes) resize(2);

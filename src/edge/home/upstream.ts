@@ -7,7 +7,7 @@ import { sleep } from "../../base/sleep.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { EdgeConfig, EdgePlatform } from "../config.ts";
 import type { HomeMap } from "../copy/contents.ts";
-import { Link } from "./link.ts";
+import { UpstreamPool } from "./upstream_pool.ts";
 import { FollowError, SilenceError, toFollowError } from "./problems.ts";
 
 /** Time without a byte after which an address counts as silent. */
@@ -15,9 +15,9 @@ const PROBE_SILENCE_MS = 5000;
 /** Time after which the next address is tried beside those that have not responded. */
 const STAGGER_MS = 1000;
 
-/** A link to home. `home` is an error if the address has refused the proxy's own token. */
-export interface Route {
-  readonly link: Link;
+/** An address whose map was checked, with its connections. `home` is an error if the address has refused the proxy's own token. */
+export interface VerifiedUpstream {
+  readonly pool: UpstreamPool;
   readonly home: HomeMap | FollowError;
 }
 
@@ -39,8 +39,8 @@ export class Upstream {
   readonly #clock: Clock;
   readonly #listCopiedClusters: () => string[];
   readonly #stopping: AbortSignal;
-  #route: Route | undefined;
-  #search: Promise<Route> | undefined;
+  #verified: VerifiedUpstream | undefined;
+  #search: Promise<VerifiedUpstream> | undefined;
   /** Index of the address with which the next search starts. */
   #first: number;
   /** The error of each address that has failed since home was last reached. */
@@ -61,7 +61,7 @@ export class Upstream {
     this.#stopping = stopping;
     // The proxies of a cluster spread over its addresses.
     this.#first = platform.random.int(config.upstreams.length);
-    stopping.addEventListener("abort", () => this.#route?.link.close());
+    stopping.addEventListener("abort", () => this.#verified?.pool.close());
   }
 
   /** The most telling error, if every address has failed since home was last reached. */
@@ -82,32 +82,32 @@ export class Upstream {
     return token === undefined ? {} : { authorization: `Bearer ${token}` };
   }
 
-  /** Returns the current route, or searches for one. Rejects with `FollowError`. */
-  connect(): Route | Promise<Route> {
-    return this.#route ??
-      (this.#search ??= this.#findRoute().finally(() => this.#search = undefined));
+  /** Returns the current upstream, or searches for one. Rejects with `FollowError`. */
+  connect(): VerifiedUpstream | Promise<VerifiedUpstream> {
+    return this.#verified ??
+      (this.#search ??= this.#findUpstream().finally(() => this.#search = undefined));
   }
 
-  /** Stops using a link for new requests. The next search starts at another address. */
-  drop(link: Link): void {
-    if (this.#route?.link !== link) return;
-    this.#route = undefined;
-    this.#first = this.#config.upstreams.indexOf(link.url) + 1;
-    link.close();
+  /** Stops using a pool for new requests. The next search starts at another address. */
+  drop(pool: UpstreamPool): void {
+    if (this.#verified?.pool !== pool) return;
+    this.#verified = undefined;
+    this.#first = this.#config.upstreams.indexOf(pool.url) + 1;
+    pool.close();
   }
 
   /** Finds out whether an address that is slow to respond has gone silent. Never rejects. */
-  check(link: Link): Promise<void> {
-    const { url } = link;
+  check(pool: UpstreamPool): Promise<void> {
+    const { url } = pool;
     const run = async () => {
-      const probe = new Link(url, this.#platform.httpClient, this.#clock);
+      const probe = new UpstreamPool(url, this.#platform.httpClient, this.#clock);
       const startedMs = this.#clock.monotonicMs();
       const error = await this.#get(probe, "/health/live").then(() => undefined, toFollowError);
       probe.close();
       this.#checks.delete(url);
       // A line that is busy with a load is not silent.
-      if (!(error instanceof SilenceError) || link.heardMs > startedMs) return;
-      if (this.#route?.link.url === url) this.drop(this.#route.link);
+      if (!(error instanceof SilenceError) || pool.heardMs > startedMs) return;
+      if (this.#verified?.pool.url === url) this.drop(this.#verified.pool);
       this.#noteFailure(url, error);
     };
     if (!this.#checks.has(url)) this.#checks.set(url, run());
@@ -115,51 +115,51 @@ export class Upstream {
   }
 
   /** Tries the addresses in turn, without waiting long for a silent one (Happy Eyeballs). */
-  async #findRoute(): Promise<Route> {
+  async #findUpstream(): Promise<VerifiedUpstream> {
     const { upstreams } = this.#config;
-    const attempts: Promise<Route>[] = [];
+    const attempts: Promise<VerifiedUpstream>[] = [];
     const found = Promise.withResolvers<void>();
-    let route: Route | undefined;
-    for (let i = 0; i < upstreams.length && route === undefined; i++) {
+    let verified: VerifiedUpstream | undefined;
+    for (let i = 0; i < upstreams.length && verified === undefined; i++) {
       const attempt = this.#probe(upstreams[(this.#first + i) % upstreams.length]).then(
         (reached) => {
-          if (route !== undefined) reached.link.close();
+          if (verified !== undefined) reached.pool.close();
           found.resolve();
-          return route ??= reached;
+          return verified ??= reached;
         },
       );
       attempts.push(attempt);
       await Promise.race([found.promise, attempt.catch(() => {}), sleep(this.#clock, STAGGER_MS)]);
     }
-    const first: Route = await Promise.any(attempts).catch(({ errors }) =>
+    const first: VerifiedUpstream = await Promise.any(attempts).catch(({ errors }) =>
       Promise.reject(this.outage ?? errors[0])
     );
     this.#failures.clear();
     if (!(first.home instanceof FollowError)) this.home = first.home;
-    return this.#route = first;
+    return this.#verified = first;
   }
 
-  async #probe(url: string): Promise<Route> {
-    const link = new Link(url, this.#platform.httpClient, this.#clock);
+  async #probe(url: string): Promise<VerifiedUpstream> {
+    const pool = new UpstreamPool(url, this.#platform.httpClient, this.#clock);
     try {
-      return { link, home: this.#accept(url, JSON.parse(await this.#get(link, "/cluster"))) };
+      return { pool, home: this.#accept(url, JSON.parse(await this.#get(pool, "/cluster"))) };
     } catch (cause) {
       const error = toFollowError(cause);
       // The callers' own tokens may still be valid.
-      if (error.problem === "refused") return { link, home: error };
-      link.close();
+      if (error.problem === "refused") return { pool, home: error };
+      pool.close();
       this.#noteFailure(url, error);
       throw error;
     }
   }
 
-  #get(link: Link, target: string): Promise<string> {
+  #get(pool: UpstreamPool, target: string): Promise<string> {
     const headers = this.credentials;
-    return link.get({ target, headers, silenceMsMax: PROBE_SILENCE_MS, signal: this.#stopping });
+    return pool.get({ target, headers, silenceMsMax: PROBE_SILENCE_MS, signal: this.#stopping });
   }
 
   #noteFailure(url: string, error: FollowError): void {
-    if (this.#route === undefined) this.#failures.set(url, error);
+    if (this.#verified === undefined) this.#failures.set(url, error);
     if (error instanceof SilenceError) this.onSilence(url);
   }
 

@@ -4,7 +4,7 @@
 import { type CacheRule, toCacheRuleViews } from "../../base/cache_rules.ts";
 import { findOldestCopyMs, isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
-import { findIdleMembers, findSoleLeader } from "../../base/load_view.ts";
+import { findIdleMembers, findSoleLeader } from "../../base/views/load_view.ts";
 import { compareNames } from "../../base/names.ts";
 import type {
   DashboardView,

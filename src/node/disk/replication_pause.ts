@@ -14,7 +14,7 @@
 // disk has stopped, because no leader rejects writes for it (invariant: read-replicas-never-count).
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
-import { reportsDamage } from "../../base/replica_trouble.ts";
+import { reportsDamage } from "../../base/views/replica_trouble.ts";
 import { fitsCatchUp, fitsCompactions, hasReached, type Wal } from "../../wal/mod.ts";
 import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";

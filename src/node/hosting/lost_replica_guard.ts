@@ -78,7 +78,7 @@ export class LostReplicaGuard {
    *
    * @param partitions the partitions that the map assigns to this node
    */
-  callbacks(partitions: Iterable<PartitionId>): boolean {
+  trySettle(partitions: Iterable<PartitionId>): boolean {
     if (this.#isSettled || !this.#isKnown) return false;
     for (const partition of partitions) if (!this.isNew(partition)) return false;
     this.#isSettled = true;

@@ -4,7 +4,7 @@
 // replicated state.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { type LoadCounts, sumLoads } from "../../base/load_view.ts";
+import { type LoadCounts, sumLoads } from "../../base/views/load_view.ts";
 import {
   type Applied,
   decodeEnvelope,

@@ -42,10 +42,10 @@ const DRAIN_INTERVAL_MS = 1;
 /** Part of a waiter's time that is left for its proposal, or for its rejection to arrive. */
 const MARGIN_MS = 100;
 
-/** The key that large uploads reserve (`routing/upload_turns.ts`). */
-export const UPLOAD_TURN_KEY = "\0upload turn";
+/** The key that large uploads reserve (`routing/upload_mutex.ts`). */
+export const UPLOAD_MUTEX_KEY = "\0upload turn";
 /** Lease of that reservation. Its holders collect garbage, which can stall a busy node for long. */
-const UPLOAD_TURN_LEASE_MS = 4_000;
+const UPLOAD_MUTEX_LEASE_MS = 4_000;
 
 const TOO_MANY = failure("overloaded", "none", "too many keys are reserved");
 /** A rejection that the router retries. */
@@ -201,9 +201,9 @@ export class Reservations {
       done({ ok: true, isHeld, appliedIndex: this.#deps.appliedIndex() });
     const known = this.#byId.get(id);
     if (known !== undefined && known.owner !== owner) return respond(false);
-    const isUploadTurn = (known ?? request).accesses[0]?.start === UPLOAD_TURN_KEY;
+    const isUploadMutex = (known ?? request).accesses[0]?.start === UPLOAD_MUTEX_KEY;
     const leaseEndMs = clock.monotonicMs() +
-      (isUploadTurn ? UPLOAD_TURN_LEASE_MS : RESERVATION_LEASE_MS);
+      (isUploadMutex ? UPLOAD_MUTEX_LEASE_MS : RESERVATION_LEASE_MS);
     if (action === "renew" && known !== undefined) {
       known.leaseEndMs = leaseEndMs;
       this.#setTimer(known);

@@ -184,7 +184,7 @@ export const BIT_FIELD_COMMANDS: readonly Command[] = [
     since: "3.2.0",
     summary: "Reads, sets and increments integers of any width in a string.",
     reveals: () => true,
-    edit: bitField,
+    collection: bitField,
   },
   {
     ...BASE,
@@ -192,6 +192,6 @@ export const BIT_FIELD_COMMANDS: readonly Command[] = [
     flags: ["readonly", "fast"],
     since: "6.0.0",
     summary: "Reads integers of any width in a string.",
-    edit: readBitFields,
+    collection: readBitFields,
   },
 ];

@@ -83,18 +83,22 @@ function withKeyPrefix(command: Command, database: number): Command {
       return {
         ...given,
         keys: given.keys.map(there),
-        edit: (keys: readonly Key[], hasWaited?: boolean) =>
-          edit(given.edit(keys.map(back), hasWaited)),
+        collection: (keys: readonly Key[], hasWaited?: boolean) =>
+          edit(given.collection(keys.map(back), hasWaited)),
       };
     }),
   };
-  if ("work" in command) return { ...shared, work: (call) => work(command.work(call)) };
-  if ("edit" in command) return { ...shared, edit: (call) => edit(command.edit(call)) };
-  if ("revise" in command) {
+  if ("operations" in command) {
+    return { ...shared, operations: (call) => work(command.operations(call)) };
+  }
+  if ("collection" in command) {
+    return { ...shared, collection: (call) => edit(command.collection(call)) };
+  }
+  if ("readModifyWrite" in command) {
     return {
       ...shared,
-      revise: (call) => {
-        const { keys, decide } = command.revise(call);
+      readModifyWrite: (call) => {
+        const { keys, decide } = command.readModifyWrite(call);
         return {
           keys: keys.map(there),
           decide: (records, timeMs, listsOf) =>

@@ -117,7 +117,7 @@ function copyIn(database: number): Command {
     keysOf: (words) => copyKeys(words, database),
     inDatabase: copyIn,
     reveals: () => true,
-    revise: (call) => copy(call, database),
+    readModifyWrite: (call) => copy(call, database),
   };
 }
 
@@ -127,7 +127,7 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     arity: -2,
     flags: ["write"],
     summary: "Deletes keys and returns the number deleted.",
-    work: remove,
+    operations: remove,
   },
   {
     name: "unlink",
@@ -135,14 +135,14 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     flags: ["write", "fast"],
     since: "4.0.0",
     summary: "Deletes keys and returns the number deleted.",
-    work: remove,
+    operations: remove,
   },
   {
     name: "exists",
     arity: -2,
     flags: ["readonly", "fast"],
     summary: "Returns how many of the keys exist.",
-    work: count,
+    operations: count,
   },
   {
     name: "touch",
@@ -150,7 +150,7 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     flags: ["readonly", "fast"],
     since: "3.2.1",
     summary: "Returns how many of the keys exist, without modifying them.",
-    work: count,
+    operations: count,
   },
   {
     name: "type",
@@ -158,7 +158,7 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     flags: ["readonly", "fast"],
     summary: "Returns the type of a key's value.",
     keys: ONE_KEY,
-    work: ({ words }) => readMetadata(words[1], (record) => new Status(typeOf(record))),
+    operations: ({ words }) => readMetadata(words[1], (record) => new Status(typeOf(record))),
   },
   {
     name: "rename",
@@ -167,7 +167,7 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     summary: "Renames a key.",
     keys: TWO_KEYS,
     reveals: () => true,
-    revise: rename(true),
+    readModifyWrite: rename(true),
   },
   {
     name: "renamenx",
@@ -176,7 +176,7 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     summary: "Renames a key if the new name does not exist.",
     keys: TWO_KEYS,
     reveals: () => true,
-    revise: rename(false),
+    readModifyWrite: rename(false),
   },
   copyIn(0),
 ]);

@@ -144,5 +144,5 @@ export const LCS_COMMANDS: readonly Command[] = [{
   since: "7.0.0",
   summary: "Returns the longest common subsequence of two strings.",
   keys: { first: 1, last: 2, step: 1 },
-  work: lcs,
+  operations: lcs,
 }];

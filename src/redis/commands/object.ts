@@ -43,7 +43,7 @@ export const OBJECT_COMMANDS: readonly Command[] = family(BASE, [
     arity: -3,
     since: "4.0.0",
     summary: "Returns the stored size of a key and its value in bytes, after compression.",
-    edit: ({ words: [, key, ...options] }) => {
+    collection: ({ words: [, key, ...options] }) => {
       if (options.length > 0) {
         if (options.length !== 2 || options[0].toLowerCase() !== "samples") throw syntaxError();
         parseIntegerAtLeast(options[1], 0, "value is out of range, must be positive");
@@ -54,23 +54,23 @@ export const OBJECT_COMMANDS: readonly Command[] = family(BASE, [
   {
     name: "object|encoding",
     summary: "Returns the encoding that Redis would use for the value.",
-    work: ({ context, words }) => readOne(words[1], (record) => encodingOf(context, record)),
+    operations: ({ context, words }) => readOne(words[1], (record) => encodingOf(context, record)),
   },
   {
     name: "object|refcount",
     summary: "Returns 1 for every existing key.",
-    work: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 1),
+    operations: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 1),
   },
   {
     name: "object|idletime",
     summary: "Returns 0 for every existing key: access times are not tracked.",
-    work: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 0),
+    operations: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 0),
   },
   {
     name: "object|freq",
     since: "4.0.0",
     summary: "Fails for every existing key: access frequency is not tracked.",
-    work: ({ words }) =>
+    operations: ({ words }) =>
       readOne(words[1], (record) => {
         if (record === undefined) return null;
         throw new CommandError(

@@ -131,7 +131,7 @@ function checkRequestSize(command: Command, words: readonly string[]): void {
   }
   // MGET, DEL and similar commands are split into batches. A script's keys are counted as it reads
   // them.
-  const isAtomic = !("work" in command) && command.group !== "scripting";
+  const isAtomic = !("operations" in command) && command.group !== "scripting";
   if (isAtomic && keys.length > TXN_COMPARES_MAX) throw exceeds(`${TXN_COMPARES_MAX} keys`);
 }
 

@@ -2,7 +2,7 @@
 // have separate caches, because a client that loads a script once may never send it again.
 //
 // SCRIPT LOAD and SCRIPT FLUSH go to all nodes. A node that starts copies the loaded scripts from
-// its peers (`script_recovery.ts`). A node that still lacks a script, for example because EVAL
+// its peers (`peer_state.ts`). A node that still lacks a script, for example because EVAL
 // brought the script to another node, fetches it when a client asks for it.
 
 import type { PeerQueries } from "../peer_queries.ts";

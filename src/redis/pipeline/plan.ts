@@ -51,13 +51,15 @@ export function planCommand(command: Command, call: Call): Plan {
     command.after?.(call);
     return { path: "reply", reply };
   }
-  if ("work" in command) return planOperations(command.work(call), call);
+  if ("operations" in command) return planOperations(command.operations(call), call);
   if (command.blockingCall !== undefined) {
     const blockingCall = command.blockingCall(call);
     return { path: "alone", run: catching(() => executeBlocking(call, blockingCall)) };
   }
   if ("steps" in command) return { path: "alone", run: catching(() => command.steps(call)) };
-  if ("edit" in command && isPlainRead(command)) return planRead(command.edit(call), call);
+  if ("collection" in command && isPlainRead(command)) {
+    return planRead(command.collection(call), call);
+  }
   const speculation = toSpeculativeCommand(command, call);
   // The executor handles a rejection, but possibly in a later turn of the event loop. An
   // unhandled rejection would end the process before that.

@@ -1,5 +1,5 @@
 // Reserves memory for the reply of one optimistic command, which may be executed several times. An
-// execution whose reply does not fit is discarded before it commits (`../reply_memory.ts`).
+// execution whose reply does not fit is discarded before it commits (`../connection/reply_memory.ts`).
 //
 // The clients of a crowd usually send the same request. While replies wait, the size of the last
 // one therefore stands for the next, which then waits without having been built.
@@ -7,7 +7,7 @@
 import { CONNECTION_ALLOWANCE_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { countElements, measureReply } from "../../redis_data/resp/reply_encoder.ts";
-import type { ReplyMemory } from "../reply_memory.ts";
+import type { ReplyMemory } from "../connection/reply_memory.ts";
 import { Reroute } from "../speculation/speculation_error.ts";
 import {
   type Attempt,

@@ -4,7 +4,7 @@
 
 import type { NodeId } from "../../base/ids.ts";
 import type { PeerQueries } from "../peer_queries.ts";
-import type { KillOutcome, LongTurns } from "./long_turns.ts";
+import type { KillOutcome, LongScheduler } from "./long_scheduler.ts";
 
 /** The token whose requests count, or undefined for all requests. */
 type Owner = string | undefined;
@@ -16,24 +16,24 @@ interface Oldest {
 }
 
 export class ScriptKill {
-  readonly #turns: LongTurns;
+  readonly #scheduler: LongScheduler;
   readonly #peers: PeerQueries;
   readonly #getNodeId: () => NodeId;
 
-  constructor(turns: LongTurns, peers: PeerQueries, getNodeId: () => NodeId) {
-    this.#turns = turns;
+  constructor(scheduler: LongScheduler, peers: PeerQueries, getNodeId: () => NodeId) {
+    this.#scheduler = scheduler;
     this.#peers = peers;
     this.#getNodeId = getNodeId;
     peers.on("findLong", ({ owner }: { owner: Owner }) => this.#findOldest(owner));
     peers.on(
       "killLong",
       ({ killLong: nodeId, owner }: { killLong: NodeId; owner: Owner }) =>
-        nodeId === getNodeId() ? turns.killOldest(owner) : undefined,
+        nodeId === getNodeId() ? scheduler.killOldest(owner) : undefined,
     );
   }
 
   #findOldest(owner: Owner): Oldest | undefined {
-    const ageMs = this.#turns.measureOldestMs(owner);
+    const ageMs = this.#scheduler.measureOldestMs(owner);
     return ageMs === undefined ? undefined : { nodeId: this.#getNodeId(), ageMs };
   }
 
@@ -46,7 +46,7 @@ export class ScriptKill {
     for (const oldest of found.sort((a, b) => b.ageMs - a.ageMs)) {
       const query = { killLong: oldest.nodeId, owner };
       const result = oldest === own
-        ? this.#turns.killOldest(owner)
+        ? this.#scheduler.killOldest(owner)
         : await this.#peers.find<KillOutcome>(query, { includesReadReplicas: true });
       if (result === "killed") return result;
       if (result === "committing") outcome = result;

@@ -5,7 +5,7 @@ import { Cost, estimateCost } from "../../../src/node/admission/cost.ts";
 import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
-import { ConnectionAdmission } from "../../../src/redis/admission.ts";
+import { ConnectionAdmission } from "../../../src/redis/connection/admission.ts";
 import { largeTest } from "../../support/scale.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

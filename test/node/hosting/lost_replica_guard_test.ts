@@ -11,7 +11,7 @@ const listNew = (guard) => PARTITIONS.filter((partition) => guard.isNew(partitio
 
 Deno.test("every replica is new to an intact WAL, which has nothing to settle", () => {
   const guard = new LostReplicaGuard(false);
-  assertEquals([guard.isKnown, listNew(guard), guard.callbacks([])], [true, PARTITIONS, false]);
+  assertEquals([guard.isKnown, listNew(guard), guard.trySettle([])], [true, PARTITIONS, false]);
 });
 
 Deno.test("only the first map that is current shows which replicas cannot have been lost", () => {
@@ -20,7 +20,7 @@ Deno.test("only the first map that is current shows which replicas cannot have b
   guard.mapWasAt(5);
   guard.mapWasAt(6);
   guard.learnFrom(mapAt(4), ASSIGNED, PRESENT);
-  assertEquals([guard.isKnown, listNew(guard), guard.callbacks([])], [false, [], false]);
+  assertEquals([guard.isKnown, listNew(guard), guard.trySettle([])], [false, [], false]);
   guard.learnFrom(mapAt(5), ASSIGNED, PRESENT);
   guard.learnFrom(mapAt(6), new Map(), PRESENT);
   assertEquals([guard.isKnown, listNew(guard)], [true, [1, 2]]);
@@ -30,6 +30,6 @@ Deno.test("the loss is settled once, when every assigned replica is accounted fo
   const guard = new LostReplicaGuard(true);
   guard.mapWasAt(5);
   guard.learnFrom(mapAt(5), ASSIGNED, PRESENT);
-  const settled = [3, 4, 4].map((partition) => (guard.account(partition), guard.callbacks([3, 4])));
+  const settled = [3, 4, 4].map((partition) => (guard.account(partition), guard.trySettle([3, 4])));
   assertEquals(settled, [false, true, false]);
 });

@@ -31,7 +31,12 @@ function block(more = {}, ...replies: unknown[]) {
     failureToReply: (_, failure) => failureReply(failure),
   };
   const client = { isLeaving: false, failures: new Map(), line: { watchForDisconnect: spy() } };
-  const blockingCall = { keys: ["k"], timeoutMs: Infinity, edit: (keys) => ({ keys }), ...more };
+  const blockingCall = {
+    keys: ["k"],
+    timeoutMs: Infinity,
+    collection: (keys) => ({ keys }),
+    ...more,
+  };
   const reply = observePromise(
     executeBlocking({ client, context, words: ["blpop"] }, blockingCall),
   );

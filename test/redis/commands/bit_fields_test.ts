@@ -51,7 +51,7 @@ Deno.test("a string above the size limit can be read, but not written", () => {
 });
 
 Deno.test("BITFIELD takes a limited number of subcommands", () => {
-  const parse = (count) => handle("edit", `BITFIELD k${" OVERFLOW SAT".repeat(count)}`);
+  const parse = (count) => handle("collection", `BITFIELD k${" OVERFLOW SAT".repeat(count)}`);
   parse(REDIS_BITFIELD_OPERATIONS_MAX);
   assertThrows(() => parse(REDIS_BITFIELD_OPERATIONS_MAX + 1), CommandError, "takes at most");
 });

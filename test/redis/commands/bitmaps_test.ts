@@ -7,7 +7,7 @@ import { defineExchanges } from "../exchanges.ts";
 import { handle, recordWith, resultsWith } from "./calls.ts";
 import { defineEdits, FakeCollections } from "./collections/fake_collections.ts";
 
-const read = (request, text) => handle("work", request).reply(resultsWith(text));
+const read = (request, text) => handle("operations", request).reply(resultsWith(text));
 
 Deno.test(defineEdits("SETBIT changes a key only if a bit or its length changes", [
   ["SETBIT k 9 0", 0, "k"],
@@ -75,7 +75,7 @@ Deno.test(defineExchanges("BITOP pads with zeros, and stores no empty result", [
 Deno.test("BITOP checks the types of all its sources before their size", () => {
   const half = recordWith("x".repeat(REDIS_BITOP_SIZE_BYTES_MAX / 2 + 1));
   const set = recordWith("[]", { contentType: "application/x-redis-set+json" });
-  const { decide } = handle("revise", "BITOP OR d a b c");
+  const { decide } = handle("readModifyWrite", "BITOP OR d a b c");
   assertThrows(() => decide([undefined, half, half, half]), CommandError, "combines at most");
   assertThrows(() => decide([undefined, half, half, set]), CommandError, "WRONGTYPE");
 });

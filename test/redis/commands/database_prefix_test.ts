@@ -26,9 +26,9 @@ Deno.test("operations get the prefix, including the source of a move", () => {
     { kind: "x" },
   ];
   const expected = [{ kind: "get", key: A }, { kind: "move", key: B, from: A }, { kind: "x" }];
-  assertEquals(adapt({ work: () => ({ operations }) }).work().operations, expected);
+  assertEquals(adapt({ operations: () => ({ operations }) }).operations().operations, expected);
   const decide = (_records, _timeMs, listsOf) => ({ operations, lists: listsOf("b") });
-  const revision = adapt({ revise: () => ({ keys: ["a"], decide }) }).revise();
+  const revision = adapt({ readModifyWrite: () => ({ keys: ["a"], decide }) }).readModifyWrite();
   assertEquals(
     [revision.keys, revision.decide([], 0, (key) => key)],
     [[A], { operations: expected, lists: B }],
@@ -43,8 +43,11 @@ Deno.test("a blocked command waits for prefixed keys, and sees them without thei
       collections,
     ) => [keys, collections.need(keys), ...methods.map((m) => collections[m]("a"))],
   });
-  const blocked = adapt({ edit, blockingCall: () => ({ keys: ["a", "b"], edit }) }).blockingCall();
-  const attempt = blocked.edit([B]);
+  const blocked = adapt({
+    collection: edit,
+    blockingCall: () => ({ keys: ["a", "b"], collection: edit }),
+  }).blockingCall();
+  const attempt = blocked.collection([B]);
   const echoing = Object.fromEntries(["need", ...methods].map((name) => [name, (key) => key]));
   assertEquals([blocked.keys, attempt.keys], [[A, B], [B]]);
   assertEquals(attempt.run(echoing), [["b"], [B], ...methods.map(() => A)]);

@@ -7,7 +7,7 @@ import { handle, recordWith } from "./calls.ts";
 
 const NOW_MS = 1000;
 const plan = (request) =>
-  handle("work", request, {
+  handle("operations", request, {
     context: { clock: { wallMs: () => NOW_MS }, service: { levelOf: () => 1 } },
   });
 

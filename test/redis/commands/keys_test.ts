@@ -27,7 +27,8 @@ Deno.test(defineExchanges("RENAMENX and COPY replace a key only if they are told
 ]));
 
 Deno.test("COPY has only database 0 in cluster mode", () => {
-  const copy = (to) => handle("revise", `COPY a b DB ${to}`, { client: { isClusterMode: true } });
+  const copy = (to) =>
+    handle("readModifyWrite", `COPY a b DB ${to}`, { client: { isClusterMode: true } });
   assertEquals(copy(0).keys, ["a", "b"]);
   assertThrows(() => copy(1), CommandError, "ERR DB index is out of range");
 });

@@ -8,7 +8,7 @@ import { defineExchanges } from "../exchanges.ts";
 import { handle, resultsWith } from "./calls.ts";
 import { measureWork } from "./work.ts";
 
-const measureCommon = (a, b) => handle("work", "LCS a b LEN").reply(resultsWith(a, b));
+const measureCommon = (a, b) => handle("operations", "LCS a b LEN").reply(resultsWith(a, b));
 
 Deno.test(defineExchanges("LCS returns a common subsequence, its length or its ranges", [
   ["MSET a xabcyde b abzcdew", "OK"],

@@ -18,6 +18,7 @@ Deno.test(defineExchanges("counters reject amounts and values that they cannot r
 
 Deno.test("INCRBYFLOAT keeps the content type of its key", () => {
   const record = recordWith("1", { contentType: "application/json" });
-  const [{ contentType }] = handle("revise", "INCRBYFLOAT k 1").decide([record]).operations;
+  const [{ contentType }] =
+    handle("readModifyWrite", "INCRBYFLOAT k 1").decide([record]).operations;
   assertEquals(contentType, "application/json");
 });

@@ -8,7 +8,7 @@ import { COLLECTION_MARKER } from "../../../src/store/value.ts";
 import { handle, recordWith, resultsWith } from "./calls.ts";
 
 Deno.test("a large collection has Redis's encoding for large ones, without being read", () => {
-  const plan = handle("work", "OBJECT ENCODING k", {
+  const plan = handle("operations", "OBJECT ENCODING k", {
     context: { encodings: new Encodings(), meterHeadroom() {} },
   });
   const encodings = ["hash", "zset", "list"].map((kind) => {
@@ -19,11 +19,12 @@ Deno.test("a large collection has Redis's encoding for large ones, without being
 });
 
 Deno.test("every key has been idle for no time", () => {
-  assertEquals(handle("work", "OBJECT IDLETIME k").reply(resultsWith("v")), 0);
+  assertEquals(handle("operations", "OBJECT IDLETIME k").reply(resultsWith("v")), 0);
 });
 
 Deno.test("MEMORY USAGE returns the stored size, for any valid number of samples", () => {
-  const usage = (options) => handle("edit", `MEMORY USAGE k${options}`).run({ sizeBytes: () => 7 });
+  const usage = (options) =>
+    handle("collection", `MEMORY USAGE k${options}`).run({ sizeBytes: () => 7 });
   assertEquals(["", " samples 5"].map(usage), [7, 7]);
   assertThrows(() => usage(" SAMPLES -1"), CommandError, "ERR");
   assertThrows(() => usage(" SAMPLES 1 1"), CommandError, "ERR syntax error");

@@ -17,7 +17,7 @@ import { runTurns, VirtualClock } from "../../support/virtual_clock.ts";
 import { get, hasRevision, put, record, remove } from "../doubles.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { BufferBudget } from "../../../src/node/buffer_budget.ts";
-import { ReplyMemory } from "../../../src/redis/reply_memory.ts";
+import { ReplyMemory } from "../../../src/redis/connection/reply_memory.ts";
 
 /** Returns a batcher whose requests stay in flight until the test responds to them. */
 function createBatcher(overrides = {}, options = {}) {

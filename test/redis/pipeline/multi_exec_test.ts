@@ -65,22 +65,22 @@ Deno.test("a transaction is merged into store operations unless its size or its 
   const withKeys = (name, count) => `${name} ${numbered(count).join(" ")}`;
   for (
     const [lines, path] of [
-      [["set k v", "get k", "incr k", "del other"], "work"],
+      [["set k v", "get k", "incr k", "del other"], "operations"],
       [["get k", "set k v"], "speculate"],
       [["get k", "del k"], "speculate"],
-      [["get k", "incr k"], "work"],
+      [["get k", "incr k"], "operations"],
       [["get k", "lpop l"], "speculate"],
-      [Array(9).fill("get k"), "work"],
+      [Array(9).fill("get k"), "operations"],
       [Array(10).fill("get k"), "speculate"],
       [Array(10).fill("setrange k 0 a"), "speculate"],
-      [Array(10).fill("type k"), "work"],
-      [Array(10).fill("incr k"), "work"],
-      [[withKeys("mget", READ_RECORDS_MAX)], "work"],
+      [Array(10).fill("type k"), "operations"],
+      [Array(10).fill("incr k"), "operations"],
+      [[withKeys("mget", READ_RECORDS_MAX)], "operations"],
       [[withKeys("mget", READ_RECORDS_MAX + 1)], "speculate"],
-      [[withKeys("del", TXN_OPERATIONS_MAX)], "work"],
+      [[withKeys("del", TXN_OPERATIONS_MAX)], "operations"],
       [[withKeys("del", TXN_OPERATIONS_MAX), "del k"], "steps"],
       [[withKeys("del", TXN_OPERATIONS_MAX), "incr k"], "speculate"],
-      [Array(REDIS_ROUTED_PER_STEP).fill("ping"), "work"],
+      [Array(REDIS_ROUTED_PER_STEP).fill("ping"), "operations"],
       [Array(REDIS_ROUTED_PER_STEP + 1).fill("ping"), "steps"],
     ]
   ) assertEquals(Object.keys(choose(lines)), [path], lines[0].slice(0, 20));
@@ -88,12 +88,12 @@ Deno.test("a transaction is merged into store operations unless its size or its 
 
 Deno.test("a command that cannot be planned fails alone", async () => {
   const { choose, node } = await openExec({
-    costly: { work: () => spend(REDIS_WORK_UNITS_MAX + 1) },
+    costly: { operations: () => spend(REDIS_WORK_UNITS_MAX + 1) },
     late: { speculate: () => Promise.reject(new CommandError("NOSCRIPT x")) },
   });
   node.valueSizeBytesMax = 1;
   assertEquals(
-    choose(["set k long", "incrby k x", "costly"]).work().reply([]).map(({ text }) =>
+    choose(["set k long", "incrby k x", "costly"]).operations().reply([]).map(({ text }) =>
       text.slice(4, 17)
     ),
     [
@@ -117,7 +117,7 @@ Deno.test("reports are charged to the transaction's budget by their size", async
     other: { respond },
     report: { respond, group: "server" },
   });
-  const isRejected = (line) => choose([line]).work().reply([])[0] instanceof ErrorReply;
+  const isRejected = (line) => choose([line]).operations().reply([])[0] instanceof ErrorReply;
   assertEquals(["other", "report"].map(isRejected), [false, true]);
 });
 
@@ -257,7 +257,7 @@ Deno.test("a failure of the cluster aborts a transaction, while it is planned or
   };
   const { run, node } = await openPipeline({
     planned: { speculate: () => Promise.resolve().then(fail) },
-    executed: { edit: () => ({ keys: ["k"], run: fail }) },
+    executed: { collection: () => ({ keys: ["k"], run: fail }) },
   });
   for (const name of ["planned", "executed"]) {
     assertEquals((await run("multi", "incr k", name, "incr k", "exec")).at(-1), "CLUSTERDOWN");

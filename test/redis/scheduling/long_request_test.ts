@@ -14,7 +14,7 @@ import { COMMIT_DIVERGED, TOO_MANY_CONFLICTS } from "../../../src/redis/scheduli
 import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
 import { TOO_MUCH_HELD } from "../../../src/redis/scheduling/reads.ts";
 import { runLongRequest } from "../../../src/redis/scheduling/long_request.ts";
-import { LongTurns } from "../../../src/redis/scheduling/long_turns.ts";
+import { LongScheduler } from "../../../src/redis/scheduling/long_scheduler.ts";
 import { OutOfTime } from "../../../src/redis/speculation/slices.ts";
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
 import { buildLists } from "../../../src/store/mod.ts";
@@ -73,9 +73,9 @@ Deno.test("a long request commits or validates, runs its side effects, and frees
     ]
   ) {
     const [keyspace, onDone] = [createRemote(), spy()];
-    const turns = new LongTurns(keyspace.clock);
-    assertEquals(await run(keyspace, reporting(command, onDone), { turns }), reply);
-    assertEquals([keyspace.log, onDone.calls, turns.size], [log, [[index]], 0]);
+    const scheduler = new LongScheduler(keyspace.clock);
+    assertEquals(await run(keyspace, reporting(command, onDone), { scheduler }), reply);
+    assertEquals([keyspace.log, onDone.calls, scheduler.size], [log, [[index]], 0]);
   }
 });
 
@@ -278,15 +278,15 @@ Deno.test("a request can be killed while it waits for its turn, but not while it
     const [step, outcome, commitCount] of [["reserve", "killed", 1], ["commit", "committing", 2]]
   ) {
     const keyspace = new FakeKeyspace().script("commit", CONFLICT);
-    const turns = new LongTurns(keyspace.clock);
-    const kill = () => void assertEquals(turns.killOldest(), outcome);
+    const scheduler = new LongScheduler(keyspace.clock);
+    const kill = () => void assertEquals(scheduler.killOldest(), outcome);
     keyspace.script(step, ...step === "commit" ? [CONFLICT, kill] : [kill]);
-    const result = await run(keyspace, writing(), { turns });
+    const result = await run(keyspace, writing(), { scheduler });
     assertEquals([result === "OK", keyspace.commits.length], [step === "commit", commitCount]);
   }
 });
 
-Deno.test("a move is repeated as a copy if the request turns out to span partitions", async () => {
+Deno.test("a move is repeated as a copy if the request scheduler out to span partitions", async () => {
   for (const [other, kinds] of [["k", ["move"]], ["far", ["edit", "delete"]]]) {
     const keyspace = new FakeKeyspace(largeRecord("k"));
     keyspace.items.set("k", buildLists(editsOfSet("a")));
@@ -342,13 +342,16 @@ Deno.test("long requests that do not fit together take turns, and one that never
   const ledger = new MemoryLedger(100 * MiB);
   const sized = (key, sizeMiB) => record(key, { value: { zstd: { length: sizeMiB * MiB } } });
   const keyspace = new FakeKeyspace(sized("k", 40), sized("huge", 80));
-  const turns = new LongTurns(new VirtualClock({ runsDeferred: true, skipsUpToMs: 100 }), ledger);
+  const scheduler = new LongScheduler(
+    new VirtualClock({ runsDeferred: true, skipsUpToMs: 100 }),
+    ledger,
+  );
   ledger.setRoom(50 * MiB);
   let peakBytes = 0;
   ledger.onAnnounced = () => (peakBytes = Math.max(peakBytes, ledger.read().scripts), true);
   const replies = Promise.all(
     ["k", "k", "k", "huge"].map((key) =>
-      run(keyspace, toCommand(key, (txn) => (txn.get(key), 1)), { turns })
+      run(keyspace, toCommand(key, (txn) => (txn.get(key), 1)), { scheduler })
     ),
   );
   const outcomes = (await replies).map((reply) => reply.code ?? reply);

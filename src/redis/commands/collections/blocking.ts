@@ -40,11 +40,11 @@ function parseTimeoutMs(text: string): number {
 }
 
 /**
- * The two handlers of a blocking command: `edit` inside a transaction, and `blockingCall`
+ * The two handlers of a blocking command: `collection` inside a transaction, and `blockingCall`
  * otherwise.
  */
 interface BlockingHandlers {
-  edit(call: PlanCall): CollectionAccess;
+  collection(call: PlanCall): CollectionAccess;
   blockingCall(call: PlanCall): BlockingCall;
 }
 
@@ -58,13 +58,13 @@ function blockingHandlers(
     const timeoutMs = parseTimeoutMs(words.at(timeAt)!);
     const { keys, from } = firstOf(words);
     const edit = (some: readonly Key[]) => ({ keys: some, run: from(some) });
-    return { keys, timeoutMs, ignoresOtherTypes: true, queue, edit };
+    return { keys, timeoutMs, ignoresOtherTypes: true, queue, collection: edit };
   };
   const edit = (call: PlanCall) => {
-    const { keys, edit } = blockingCall(call);
+    const { keys, collection: edit } = blockingCall(call);
     return edit(keys);
   };
-  return { edit, blockingCall };
+  return { collection: edit, blockingCall };
 }
 
 /** Builds the handlers of a single-element blocking pop. A score follows its member. */
@@ -99,9 +99,9 @@ function moving(ends: (words: readonly string[]) => readonly [string, string]): 
     const [out, into] = ends(words).map(parseEnd);
     const edit = move(words[1], words[2], out, into);
     const keys = [words[1]];
-    return { keys, timeoutMs, ignoresOtherTypes: false, queue: "list", edit: () => edit };
+    return { keys, timeoutMs, ignoresOtherTypes: false, queue: "list", collection: () => edit };
   };
-  return { edit: (call) => blockingCall(call).edit([]), blockingCall };
+  return { collection: (call) => blockingCall(call).collection([]), blockingCall };
 }
 
 const BASE = {

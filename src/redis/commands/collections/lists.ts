@@ -121,7 +121,7 @@ function pushing(end: End, needsList = false): Behavior {
     yield* push(list, end, words.slice(2));
     return { reply: list.length, did: true };
   });
-  return { arity: -3, flags: ["write", "denyoom", "fast"], edit };
+  return { arity: -3, flags: ["write", "denyoom", "fast"], collection: edit };
 }
 
 /** Parses a non-negative count. Throws `CommandError`. */
@@ -142,7 +142,7 @@ function popping(end: End): Behavior {
     const count = words[2] === undefined ? undefined : positive(words[2]);
     return writeCommand("list", (list) => pop(list, count))(call);
   };
-  return { arity: -2, flags: ["write", "fast"], reveals: () => true, edit };
+  return { arity: -2, flags: ["write", "fast"], reveals: () => true, collection: edit };
 }
 
 export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
@@ -283,14 +283,14 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly", "fast"],
       summary: "Returns the length of a list.",
-      edit: readCommand("list", 0, (list) => list.length),
+      collection: readCommand("list", 0, (list) => list.length),
     },
     {
       name: "lrange",
       arity: 4,
       flags: ["readonly"],
       summary: "Returns the elements in a range of indexes.",
-      edit: (call) => {
+      collection: (call) => {
         const [start, end] = call.words.slice(2).map(parseInteger);
         const read = (list: List) => readRange(list, ...resolveIndexRange(start, end, list.length));
         return readCommand("list", [], read)(call);
@@ -301,7 +301,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: ["readonly"],
       summary: "Returns the element at an index.",
-      edit: (call) => {
+      collection: (call) => {
         const at = parseInteger(call.words[2]);
         return readCommand("list", null, (list) => list.at(at) ?? null)(call);
       },
@@ -311,7 +311,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write", "denyoom"],
       summary: "Replaces the element at an index.",
-      edit: writeCommand("list", (list, { words: [, , indexText, member] }) => {
+      collection: writeCommand("list", (list, { words: [, , indexText, member] }) => {
         if (list.length === 0) throw new CommandError("ERR no such key");
         const index = parseInteger(indexText);
         const at = index < 0 ? list.length + index : index;
@@ -326,21 +326,21 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["write", "denyoom"],
       since: "2.2.0",
       summary: "Inserts an element before or after another.",
-      edit: insert,
+      collection: insert,
     },
     {
       name: "lrem",
       arity: 4,
       flags: ["write"],
       summary: "Removes elements that equal a value.",
-      edit: writeCommand("list", remove),
+      collection: writeCommand("list", remove),
     },
     {
       name: "ltrim",
       arity: 4,
       flags: ["write"],
       summary: "Trims a list to a range of indexes.",
-      edit: (call) => {
+      collection: (call) => {
         const [start, end] = call.words.slice(2).map(parseInteger);
         const key = call.words[1];
         return {
@@ -366,7 +366,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "6.0.6",
       summary: "Returns the indexes of matching elements.",
-      edit: position,
+      collection: position,
     },
     {
       name: "lmove",
@@ -377,7 +377,8 @@ export const LIST_COMMANDS: readonly Command[] = family(
       consumes: true,
       keys: TWO_KEYS,
       reveals: () => true,
-      edit: ({ words: [, from, to, out, into] }) => move(from, to, parseEnd(out), parseEnd(into)),
+      collection: ({ words: [, from, to, out, into] }) =>
+        move(from, to, parseEnd(out), parseEnd(into)),
     },
     {
       name: "rpoplpush",
@@ -388,7 +389,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       consumes: true,
       keys: TWO_KEYS,
       reveals: () => true,
-      edit: ({ words: [, from, to] }) => move(from, to, "right", "left"),
+      collection: ({ words: [, from, to] }) => move(from, to, "right", "left"),
     },
     {
       name: "lmpop",
@@ -400,7 +401,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,
-      edit: (call) => accessAllKeys(parsePopMany(call.words, popFirstList)),
+      collection: (call) => accessAllKeys(parsePopMany(call.words, popFirstList)),
     },
   ],
 );

@@ -93,7 +93,7 @@ function combining(combine: Combine): Behavior {
       },
     };
   };
-  return { arity: -2, flags: ["readonly"], keys: ALL_KEYS, edit };
+  return { arity: -2, flags: ["readonly"], keys: ALL_KEYS, collection: edit };
 }
 
 function storing(combine: Combine): Behavior {
@@ -108,7 +108,13 @@ function storing(combine: Combine): Behavior {
       },
     };
   };
-  return { arity: -3, flags: ["write", "denyoom"], keys: ALL_KEYS, reveals: () => true, edit };
+  return {
+    arity: -3,
+    flags: ["write", "denyoom"],
+    keys: ALL_KEYS,
+    reveals: () => true,
+    collection: edit,
+  };
 }
 
 function intersectionSize({ words }: PlanCall): CollectionAccess {
@@ -171,7 +177,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "denyoom", "fast"],
       summary: "Adds members and returns the number added.",
-      edit: writeCommand("set", function* (set, { words }) {
+      collection: writeCommand("set", function* (set, { words }) {
         const before = set.size;
         yield* forEachInSteps(words.slice(2), (member) => set.add(member), Cost.insertedMember);
         return { reply: set.size - before, did: set.size > before };
@@ -182,14 +188,14 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      edit: removeCommand("set"),
+      collection: removeCommand("set"),
     },
     {
       name: "smembers",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all members.",
-      edit: readCommand("set", new SetReply([]), function* (set) {
+      collection: readCommand("set", new SetReply([]), function* (set) {
         return new SetReply(yield* readAll(set));
       }),
     },
@@ -198,7 +204,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       summary: "Returns whether a value is a member.",
-      edit: readCommand("set", 0, (set, { words }) => set.has(words[2]) ? 1 : 0),
+      collection: readCommand("set", 0, (set, { words }) => set.has(words[2]) ? 1 : 0),
     },
     {
       name: "smismember",
@@ -206,14 +212,14 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns whether each of several values is a member.",
-      edit: memberReadCommand("set", 0, (set, member) => set.has(member) ? 1 : 0),
+      collection: memberReadCommand("set", 0, (set, member) => set.has(member) ? 1 : 0),
     },
     {
       name: "scard",
       arity: 2,
       flags: READS,
       summary: "Returns the number of members.",
-      edit: readCommand("set", 0, (set) => set.size),
+      collection: readCommand("set", 0, (set) => set.size),
     },
     {
       name: "spop",
@@ -222,14 +228,14 @@ export const SET_COMMANDS: readonly Command[] = family(
       summary: "Removes and returns random members.",
       consumes: true,
       reveals: () => true,
-      edit: pop,
+      collection: pop,
     },
     {
       name: "srandmember",
       arity: -2,
       flags: ["readonly"],
       summary: "Returns random members.",
-      edit: sampleCommand("set", (set) => set, (member) => member),
+      collection: sampleCommand("set", (set) => set, (member) => member),
     },
     {
       name: "smove",
@@ -237,7 +243,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: ["write", "fast"],
       summary: "Moves a member from one set to another.",
       keys: TWO_KEYS,
-      edit: move,
+      collection: move,
     },
     {
       name: "sinter",
@@ -277,7 +283,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       summary: "Returns the size of the intersection of sets.",
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
-      edit: intersectionSize,
+      collection: intersectionSize,
     },
     {
       name: "sscan",
@@ -287,7 +293,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       summary: "Iterates over members.",
       isPortable: false,
       prepare: fetchItemCursor,
-      edit: scanCommand("set", {
+      collection: scanCommand("set", {
         all: (set) => set,
         page: (set, from, to, mayStop) => set.slice(from, to, mayStop),
         show: (member: string) => [member],

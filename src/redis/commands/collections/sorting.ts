@@ -237,7 +237,7 @@ export const SORTING_COMMANDS: readonly Command[] = [
     findsKeys: true,
     keysOf,
     reveals: () => true,
-    edit: (call) => sort(call, true),
+    collection: (call) => sort(call, true),
   },
   {
     name: "sort_ro",
@@ -248,6 +248,6 @@ export const SORTING_COMMANDS: readonly Command[] = [
     summary: "Returns the sorted members of a list, set or sorted set.",
     keys: ONE_KEY,
     findsKeys: true,
-    edit: (call) => sort(call, false),
+    collection: (call) => sort(call, false),
   },
 ];

@@ -134,21 +134,21 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: -5,
       flags: ["write", "denyoom"],
       summary: "Creates a consumer group that reads after an ID, or only new entries with $.",
-      edit: create,
+      collection: create,
     },
     {
       name: "xgroup|setid",
       arity: -5,
       flags: ADMINISTERS,
       summary: "Sets a consumer group's last delivered ID.",
-      edit: setId,
+      collection: setId,
     },
     {
       name: "xgroup|destroy",
       arity: 4,
       flags: ADMINISTERS,
       summary: "Removes a consumer group.",
-      edit: destroy,
+      collection: destroy,
     },
     {
       name: "xgroup|createconsumer",
@@ -156,7 +156,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       flags: ["write", "denyoom"],
       since: "6.2.0",
       summary: "Adds a consumer to a group.",
-      edit: changingGroup(({ seenMs }, { words: [, , , consumer] }, _, timeMs) => {
+      collection: changingGroup(({ seenMs }, { words: [, , , consumer] }, _, timeMs) => {
         if (seenMs.has(consumer)) return { reply: 0, did: false };
         seenMs.set(consumer, timeMs);
         return { reply: 1, did: true };
@@ -167,7 +167,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: 5,
       flags: ADMINISTERS,
       summary: "Removes a consumer and returns the number of its pending entries.",
-      edit: changingGroup(function* (group, { words: [, , , consumer] }) {
+      collection: changingGroup(function* (group, { words: [, , , consumer] }) {
         const did = group.seenMs.has(consumer);
         return { reply: yield* group.removeConsumer(consumer), did };
       }),
@@ -177,7 +177,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write", "fast"],
       summary: "Acknowledges pending entries and returns the number acknowledged.",
-      edit: streamWriteCommand(0, function* (stream, { words: [, , name, ...texts] }) {
+      collection: streamWriteCommand(0, function* (stream, { words: [, , name, ...texts] }) {
         const group = stream.groups.get(name);
         if (group === undefined) return { reply: 0, did: false };
         const ids = yield* mapInSteps(texts, (text) => parseId(text), Cost.streamId);

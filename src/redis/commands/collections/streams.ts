@@ -129,35 +129,35 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: -5,
       flags: ["write", "denyoom", "fast"],
       summary: "Appends an entry to a stream and returns its ID.",
-      edit: add,
+      collection: add,
     },
     {
       name: "xlen",
       arity: 2,
       flags: ["readonly", "fast"],
       summary: "Returns the number of entries in a stream.",
-      edit: readCommand("stream", 0, ({ entries }) => entries.length),
+      collection: readCommand("stream", 0, ({ entries }) => entries.length),
     },
     {
       name: "xrange",
       arity: -4,
       flags: ["readonly"],
       summary: "Returns the entries in a range of IDs.",
-      edit: range(false),
+      collection: range(false),
     },
     {
       name: "xrevrange",
       arity: -4,
       flags: ["readonly"],
       summary: "Returns the entries in a range of IDs, newest first.",
-      edit: range(true),
+      collection: range(true),
     },
     {
       name: "xdel",
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes entries and returns the number deleted.",
-      edit: streamWriteCommand(0, function* (stream, { words }) {
+      collection: streamWriteCommand(0, function* (stream, { words }) {
         const ids = yield* mapInSteps(words.slice(2), (text) => parseId(text), Cost.streamId);
         const count = yield* countInSteps(ids, (id) => stream.delete(id));
         return { reply: count, did: count > 0 };
@@ -168,14 +168,14 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write"],
       summary: "Deletes the oldest entries and returns the number deleted.",
-      edit: trim,
+      collection: trim,
     },
     {
       name: "xsetid",
       arity: -3,
       flags: ["write", "denyoom", "fast"],
       summary: "Sets the last ID of a stream, which new entries must exceed.",
-      edit: setId,
+      collection: setId,
     },
   ],
 );

@@ -79,7 +79,7 @@ function blockingCall({ words }: PlanCall): BlockingCall {
     // Substitute the resolved start IDs, because `$` would refer to a later ID on a retry.
     words: () =>
       words.map((word, i) => starts.get(i + options.streams.length - words.length) ?? word),
-    edit: (keys, hasWaited = false) => {
+    collection: (keys, hasWaited = false) => {
       const own = new Set(keys);
       const run = consumer === undefined
         ? read(options, own, starts)
@@ -91,7 +91,7 @@ function blockingCall({ words }: PlanCall): BlockingCall {
 
 /** Adds the blocking variant, which is used if the request has the BLOCK option. */
 function withVariant(
-  command: Command & { readonly edit: (call: PlanCall) => CollectionAccess },
+  command: Command & { readonly collection: (call: PlanCall) => CollectionAccess },
 ): Command {
   const waiting = { ...command, blockingCall };
   return {
@@ -100,7 +100,12 @@ function withVariant(
   };
 }
 
-const BASE = { group: "stream", since: "5.0.0", keysOf: extractStreamKeys, edit } as const;
+const BASE = {
+  group: "stream",
+  since: "5.0.0",
+  keysOf: extractStreamKeys,
+  collection: edit,
+} as const;
 
 export const STREAM_READING_COMMANDS: readonly Command[] = [
   withVariant({

@@ -96,7 +96,7 @@ export class FakeCollections {
   /** Returns a command's reply or its steps. */
   start(request) {
     this.changedKeys.clear();
-    return this.handle("edit", request).run(this, this.timeMs);
+    return this.handle("collection", request).run(this, this.timeMs);
   }
 
   /** Returns the reply of the steps that `start` returns, as `plain` shows it. */

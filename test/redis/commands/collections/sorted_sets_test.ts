@@ -83,7 +83,7 @@ Deno.test("ZADD sorts many new members in steps, at its end or before it moves a
 });
 
 Deno.test("ZPOPMIN takes at most a count", () => {
-  assertThrows(() => handle("edit", "ZPOPMIN z 1 2"), CommandError, "ERR");
+  assertThrows(() => handle("collection", "ZPOPMIN z 1 2"), CommandError, "ERR");
 });
 
 Deno.test("ZADD discloses a score only with the INCR option", () => {

@@ -93,7 +93,10 @@ Deno.test("the keys of SORT are its source and its last destination", () => {
     ]
   ) {
     const { command, call } = resolve(request);
-    assertEquals([extractKeys(command, call.words), handle("edit", request).keys], [keys, keys]);
+    assertEquals(
+      [extractKeys(command, call.words), handle("collection", request).keys],
+      [keys, keys],
+    );
   }
   const { command, call } = resolve("SORT l STORE a STORE");
   assertEquals(extractKeys(command, call.words), ["l", "a"]);

@@ -26,7 +26,7 @@ Deno.test("only a read with BLOCK has a blocking form", () => {
 Deno.test("$ keeps the meaning that it had in the first attempt on its stream", () => {
   const collections = new FakeCollections(["XADD a 1 f v", "XADD b 7 f v"]);
   const blocked = collections.handle("blockingCall", "XREAD BLOCK 0 STREAMS a b $ $");
-  const attempt = (key) => collections.reply(() => blocked.edit([key]).run(collections, 0));
+  const attempt = (key) => collections.reply(() => blocked.collection([key]).run(collections, 0));
   assertEquals(attempt("a"), null);
   assertEquals(blocked.words().slice(-4), ["a", "b", "1-0", "$"]);
   collections.run("XADD a 2 f v");
@@ -40,7 +40,7 @@ Deno.test("a missing group is reported differently once the client has waited fo
     "XREADGROUP GROUP g c BLOCK 0 STREAMS a b > >",
   );
   const attempt = (key, i) =>
-    collections.reply(() => blocked.edit([key], i % 2 === 1).run(collections, 0));
+    collections.reply(() => blocked.collection([key], i % 2 === 1).run(collections, 0));
   assertEquals([..."aabb"].map(attempt), [
     "error: NOGROUP No such key 'a' or consumer group 'g' in XREADGROUP with GROUP option",
     "error: NOGROUP the consumer group this client was blocked on no longer exists",

@@ -2,7 +2,7 @@
 // and that sampling finds the busiest keys.
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { sumLoads } from "../../../../src/base/load_view.ts";
+import { sumLoads } from "../../../../src/base/views/load_view.ts";
 import { KeySummary } from "../../../../src/node/report/hot_keys.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";

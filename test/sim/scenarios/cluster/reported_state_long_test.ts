@@ -2,7 +2,7 @@
 // failovers, a lost majority, a join and a removal.
 
 import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
-import { judgeHealth } from "../../../../src/base/tolerance_view.ts";
+import { judgeHealth } from "../../../../src/base/views/tolerance_view.ts";
 import {
   findCopyAgeMs,
   findLeaderView,

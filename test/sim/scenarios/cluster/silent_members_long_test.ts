@@ -1,7 +1,7 @@
 // Tests what operators are told about members that cannot be dialled or do not respond.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { judgeHealth } from "../../../../src/base/tolerance_view.ts";
+import { judgeHealth } from "../../../../src/base/views/tolerance_view.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 

@@ -9,15 +9,15 @@
 // In the request metrics, each command instead has the whole time that its client has waited, and a
 // transaction is one request.
 
-import type { Principal } from "../auth/mod.ts";
-import type { NodeMetrics, Operation } from "../node/metrics.ts";
-import type { Clock } from "../platform/ports.ts";
-import { ErrorReply, QUEUED, type Reply } from "../redis_data/resp/reply.ts";
-import type { Client } from "./client.ts";
-import type { CommandInfo } from "./commands/command_info.ts";
-import { classifyCommand, toHttpStatus } from "./request_labels.ts";
-import type { SlowLog } from "./slow_log.ts";
-import type { RedisStats } from "./stats.ts";
+import type { Principal } from "../../auth/mod.ts";
+import type { NodeMetrics, Operation } from "../../node/metrics.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { ErrorReply, QUEUED, type Reply } from "../../redis_data/resp/reply.ts";
+import type { Client } from "../client.ts";
+import type { CommandInfo } from "../commands/command_info.ts";
+import { classifyCommand, toHttpStatus } from "../request_labels.ts";
+import type { SlowLog } from "../slow_log.ts";
+import type { RedisStats } from "../stats.ts";
 
 interface TimerDeps {
   readonly clock: Clock;

@@ -7,13 +7,13 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import type { KvService } from "../api/kv_service.ts";
-import { UPLOAD_TURN_KEY } from "../serving/reservations.ts";
+import { UPLOAD_MUTEX_KEY } from "../serving/reservations.ts";
 import type { LeaderCache } from "./leader_cache.ts";
 import { keepReserved } from "./reserver.ts";
 
 const WAIT_MS_MAX = 15_000;
 
-interface UploadTurnDeps {
+interface UploadMutexDeps {
   readonly clock: Clock;
   readonly leaders: Pick<LeaderCache, "leaderOf">;
   readonly service: Pick<
@@ -22,13 +22,13 @@ interface UploadTurnDeps {
   >;
 }
 
-/** Waits for this node's turn, and returns the function that ends it. Never rejects. */
-export async function takeUploadTurn(
-  { clock, leaders, service }: UploadTurnDeps,
+/** Waits for the mutex, and returns the function that releases it. Never rejects. */
+export async function acquireUploadMutex(
+  { clock, leaders, service }: UploadMutexDeps,
 ): Promise<() => void> {
   // An outage of this one partition must not delay the uploads to all others.
-  if (leaders.leaderOf(service.partitionOf(UPLOAD_TURN_KEY)) === undefined) return () => {};
-  const query = { accesses: [{ start: UPLOAD_TURN_KEY, isRange: false, writes: true }] };
-  const turn = await service.reserve(query, { forward: "forward", timeoutMs: WAIT_MS_MAX });
-  return turn.ok ? keepReserved(service, clock, turn) : () => {};
+  if (leaders.leaderOf(service.partitionOf(UPLOAD_MUTEX_KEY)) === undefined) return () => {};
+  const query = { accesses: [{ start: UPLOAD_MUTEX_KEY, isRange: false, writes: true }] };
+  const grant = await service.reserve(query, { forward: "forward", timeoutMs: WAIT_MS_MAX });
+  return grant.ok ? keepReserved(service, clock, grant) : () => {};
 }

@@ -3,10 +3,10 @@
 // it is shared. It then waits briefly for the tasks that it has answered, so that they all share the
 // next commit. A single task never waits.
 
-import { REDIS_PIPELINE_MAX } from "../base/limits.ts";
-import { Linger } from "../base/linger.ts";
-import type { Clock } from "../platform/ports.ts";
-import type { CommandClient } from "./commands/command.ts";
+import { REDIS_PIPELINE_MAX } from "../../base/limits.ts";
+import { Linger } from "../../base/linger.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { CommandClient } from "../commands/command.ts";
 import type { ConnectionInput } from "./connection_input.ts";
 
 export class SharedLinger {

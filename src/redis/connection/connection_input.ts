@@ -1,12 +1,12 @@
 // The input of one Redis connection: reads of the socket, and the requests parsed from them. At
 // most one read is pending. The connection may read ahead of the running requests, within a bound.
 
-import { REDIS_PIPELINE_MAX, REDIS_READ_AHEAD_HELD_BYTES_MAX } from "../base/limits.ts";
-import { type CoarseClock, getCoarseClock } from "../node/coarse_clock.ts";
-import type { Connection } from "../platform/ports.ts";
-import type { CommandClient, CommandContext } from "./commands/command.ts";
+import { REDIS_PIPELINE_MAX, REDIS_READ_AHEAD_HELD_BYTES_MAX } from "../../base/limits.ts";
+import { type CoarseClock, getCoarseClock } from "../../node/coarse_clock.ts";
+import type { Connection } from "../../platform/ports.ts";
+import type { CommandClient, CommandContext } from "../commands/command.ts";
 import type { ConnectionSet } from "./connection_set.ts";
-import { ProtocolError, type Request, RequestParser } from "./protocol/request_parser.ts";
+import { ProtocolError, type Request, RequestParser } from "../protocol/request_parser.ts";
 
 /**
  * First words of an HTTP request, which a web page can make a browser send to this port. Like

@@ -2,7 +2,7 @@
 // (`node/connection_budget.ts`, `node/buffer_budget.ts`): who may connect, how much each reads at a
 // time, and who is disconnected.
 
-import { registerGauges } from "../base/gauges.ts";
+import { registerGauges } from "../../base/gauges.ts";
 import {
   CONNECTION_ALLOWANCE_BYTES,
   REDIS_CLIENTS_MAX,
@@ -10,13 +10,13 @@ import {
   REDIS_FRUGAL_CONNECTIONS_MIN,
   REDIS_STALLED_MS_MAX,
   RESPONSE_YIELDS_MS,
-} from "../base/limits.ts";
-import type { BudgetUse, BufferBudget } from "../node/buffer_budget.ts";
-import type { ConnectionBudget, ConnectionUse } from "../node/connection_budget.ts";
-import type { Claim, MemoryLedger } from "../node/memory_ledger.ts";
-import { Ticker } from "../node/ticker.ts";
-import type { Clock } from "../platform/ports.ts";
-import { COMMAND_BYTES, ReadTurns } from "./read_turns.ts";
+} from "../../base/limits.ts";
+import type { BudgetUse, BufferBudget } from "../../node/buffer_budget.ts";
+import type { ConnectionBudget, ConnectionUse } from "../../node/connection_budget.ts";
+import type { Claim, MemoryLedger } from "../../node/memory_ledger.ts";
+import { Ticker } from "../../node/ticker.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { COMMAND_BYTES, ReadSemaphores } from "./read_semaphores.ts";
 
 /** Memory of an idle connection. */
 const CONNECTION_BYTES = 10 * 1024;
@@ -42,7 +42,7 @@ interface Member {
 
 export class ConnectionSet<Connection extends Member = Member> {
   readonly budget: BufferBudget;
-  readonly readTurns: ReadTurns;
+  readonly readSemaphores: ReadSemaphores;
   readonly #clock: Clock;
   readonly #connections = new Map<number, Connection>();
   readonly #connectionBudget: ConnectionBudget;
@@ -63,7 +63,7 @@ export class ConnectionSet<Connection extends Member = Member> {
     this.#clock = clock;
     this.budget = ledger.buffers;
     this.#connectionBudget = ledger.connections;
-    this.readTurns = new ReadTurns(this.budget);
+    this.readSemaphores = new ReadSemaphores(this.budget);
     ledger.register("responses", { measureBytes: () => 0, listClaims: () => this.#listClaims() });
     registerGauges(clock, { "Redis connections": () => this.#connections.size });
   }

@@ -4,8 +4,8 @@
 // fit drops them, has no effect, and runs again when the memory has been reserved. An allotment
 // lasts until the output has been written, because a reply retains its values until its last piece.
 
-import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
-import { Allotment, type BufferBudget } from "../node/buffer_budget.ts";
+import { CONNECTION_ALLOWANCE_BYTES } from "../../base/limits.ts";
+import { Allotment, type BufferBudget } from "../../node/buffer_budget.ts";
 
 /** The connection whose replies are counted. */
 interface ReplyOwner {

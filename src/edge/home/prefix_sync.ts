@@ -10,7 +10,7 @@ import type { HomeMap } from "../copy/contents.ts";
 import { type Copies, describeCopies, formatPrefix } from "../copy/copies.ts";
 import { type Copy, OUTAGE_AFTER_MS } from "../copy/copy.ts";
 import { Draft } from "./draft.ts";
-import type { Link } from "./link.ts";
+import type { UpstreamPool } from "./upstream_pool.ts";
 import { Pacer } from "./pacer.ts";
 import { PrefixReader } from "./prefix_reader.ts";
 import { FollowError, OutrunError, REMEDIES, toFollowError } from "./problems.ts";
@@ -43,7 +43,7 @@ interface Overflow {
   unchangedAfter: ReadonlyMap<PartitionId, number>;
 }
 
-export interface FollowerDeps {
+export interface PrefixSyncDeps {
   readonly copies: Copies;
   readonly upstream: Upstream;
   readonly platform: EdgePlatform;
@@ -51,9 +51,9 @@ export interface FollowerDeps {
   report(): EdgeReport;
 }
 
-export class Follower {
+export class PrefixSync {
   readonly #copy: Copy;
-  readonly #deps: FollowerDeps;
+  readonly #deps: PrefixSyncDeps;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #reader: PrefixReader;
@@ -70,7 +70,7 @@ export class Follower {
   #failingSinceMs: number | undefined;
   #loggedMs = -Infinity;
 
-  constructor(copy: Copy, deps: FollowerDeps) {
+  constructor(copy: Copy, deps: PrefixSyncDeps) {
     const { platform: { clock, log }, upstream, report, stopping } = deps;
     this.#copy = copy;
     this.#deps = deps;
@@ -96,15 +96,15 @@ export class Follower {
     }
   }
 
-  /** Runs `request` on the current link, and gives the link up if it fails. */
-  async #withHome<T>(request: (link: Link, home: HomeMap) => Promise<T>): Promise<T> {
+  /** Runs `request` on the current pool, and gives the pool up if it fails. */
+  async #withHome<T>(request: (pool: UpstreamPool, home: HomeMap) => Promise<T>): Promise<T> {
     const { upstream } = this.#deps;
-    const { link, home } = await upstream.connect();
+    const { pool, home } = await upstream.connect();
     try {
       if (home instanceof FollowError) throw home;
-      return await request(link, home);
+      return await request(pool, home);
     } catch (error) {
-      upstream.drop(link);
+      upstream.drop(pool);
       throw error;
     }
   }
@@ -112,7 +112,7 @@ export class Follower {
   /** Adds a page or a poll to the draft, and publishes the draft if that completes it. */
   async #step(): Promise<void> {
     if (this.#isCurrent) await this.#pacer.awaitTurn();
-    const draft = await this.#withHome((link, home) => this.#extend(this.#findDraft(home), link));
+    const draft = await this.#withHome((pool, home) => this.#extend(this.#findDraft(home), pool));
     if (draft === undefined) return;
     this.#copy.pendingBytes = draft.contents.sizeBytes;
     const roomBytes = this.#deps.copies.measureRoomBytes(this.#copy);
@@ -140,7 +140,7 @@ export class Follower {
   }
 
   /** Sends the draft's next request. Returns undefined if a reader has interrupted its wait. */
-  async #extend(draft: Draft, link: Link): Promise<Draft | undefined> {
+  async #extend(draft: Draft, pool: UpstreamPool): Promise<Draft | undefined> {
     const { contents: { home, applied }, scan } = draft;
     const startedMs = this.#clock.monotonicMs();
     // Only a response shows that a skipped partition is back, and a wait would delay it.
@@ -149,11 +149,11 @@ export class Follower {
     const isPollDue = applied.size === 0 || draft.isBehind ||
       startedMs - this.#polledMs >= LOAD_POLL_INTERVAL_MS;
     if (scan !== undefined && !isPollDue) {
-      draft.addPage(await this.#reader.readPage(link, home, scan.cursor, this.#deps.stopping));
+      draft.addPage(await this.#reader.readPage(pool, home, scan.cursor, this.#deps.stopping));
     } else {
       const poll = await this.#pacer.poll(
         mayWait ? WAIT_MS : 0,
-        (wait) => this.#reader.poll(link, home, { after: applied, ...wait }),
+        (wait) => this.#reader.poll(pool, home, { after: applied, ...wait }),
       );
       if (poll === undefined) return undefined;
       draft.addPoll(poll);
@@ -192,7 +192,7 @@ export class Follower {
       this.#log.log("info", "copy loaded", { event: "edge.loaded", ...describeCopies([copy]) });
       this.#deps.copies.deleteRemoved();
     } else if (hadProblem && copy.isFollowing) {
-      this.#log.log("info", "following home again", {
+      this.#log.log("info", "following the cluster again", {
         event: "edge.following",
         ...describeCopies([copy]),
       });
@@ -223,7 +223,7 @@ export class Follower {
     // This poll also reports the overflow to the cluster.
     const request = { after: overflow.unchangedAfter, isPeek: true, signal: this.#deps.stopping };
     try {
-      const poll = await this.#withHome((link, home) => this.#reader.poll(link, home, request));
+      const poll = await this.#withHome((pool, home) => this.#reader.poll(pool, home, request));
       const isUnchanged = poll.changes.length === 0 && request.after.size > 0;
       overflow.unchangedAfter = new Map(isUnchanged ? [...request.after, ...poll.reached] : []);
     } catch (error) {
@@ -256,7 +256,7 @@ export class Follower {
     copy.problem = problem;
     this.#loggedMs = nowMs;
     const fields = { ...describeCopies([copy]), reason, remedy: REMEDIES[problem] };
-    this.#log.log("warn", "cannot follow home", { event: "edge.behind", ...fields });
+    this.#log.log("warn", "cannot follow the cluster", { event: "edge.behind", ...fields });
   }
 
   /** Records and logs a failure. Returns the delay of the next attempt. */

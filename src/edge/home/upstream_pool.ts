@@ -1,4 +1,4 @@
-// The connections to one of home's addresses. A link is not used again after a failure, because a
+// The connections to one of home's addresses. A pool is not used again after a failure, because a
 // router that has forgotten a connection need not reset it.
 
 import type { Clock, HttpClient, HttpPool } from "../../platform/ports.ts";
@@ -16,7 +16,7 @@ export interface OwnRequest {
   onHead?(): void;
 }
 
-export class Link {
+export class UpstreamPool {
   readonly url: string;
   /** Time at which a byte last arrived for one of the proxy's own requests. */
   heardMs = -Infinity;
@@ -84,7 +84,7 @@ export class Link {
 
   #send(pool: HttpPool, ...[target, request]: Parameters<HttpPool["send"]>): Promise<Response> {
     const response = pool.send(this.url + target, request);
-    // The link was closed between its choice and this request, which had to open a pool.
+    // The pool was closed between its choice and this request, which had to open a pool.
     return this.#isClosed ? response.finally(() => this.close()) : response;
   }
 }

@@ -1,11 +1,11 @@
 // Tests the durations and counts that a connection's commands are charged.
 
 import { assertEquals } from "@std/assert";
-import { CommandTimer } from "../../src/redis/command_timer.ts";
-import { RedisStats } from "../../src/redis/stats.ts";
-import { OK } from "../../src/redis_data/resp/reply.ts";
-import { VirtualClock } from "../support/virtual_clock.ts";
-import { createClient, spy } from "./doubles.ts";
+import { CommandTimer } from "../../../src/redis/connection/command_timer.ts";
+import { RedisStats } from "../../../src/redis/stats.ts";
+import { OK } from "../../../src/redis_data/resp/reply.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+import { createClient, spy } from "../doubles.ts";
 
 function createTimer(thresholdUs = 0) {
   const deps = {

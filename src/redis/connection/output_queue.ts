@@ -7,11 +7,11 @@
 import {
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SHORT_PIECE_SIZE_BYTES,
-} from "../base/limits.ts";
-import type { BufferBudget } from "../node/buffer_budget.ts";
-import type { Reply, RespVersion } from "../redis_data/resp/reply.ts";
-import { ReplyBuffer } from "../redis_data/resp/reply_encoder.ts";
-import { type Push, type PushBytes, SharedPush } from "./push/shared_push.ts";
+} from "../../base/limits.ts";
+import type { BufferBudget } from "../../node/buffer_budget.ts";
+import type { Reply, RespVersion } from "../../redis_data/resp/reply.ts";
+import { ReplyBuffer } from "../../redis_data/resp/reply_encoder.ts";
+import { type Push, type PushBytes, SharedPush } from "../push/shared_push.ts";
 
 /** Memory of a reference to a shared message. */
 const PART_BYTES = 12;

@@ -27,7 +27,7 @@ import type {
 import { isCollectionMarker, plainLength } from "./value.ts";
 
 /** Evaluates the comparisons, and applies one branch directly to the state. */
-export function applyLegacyTxn(state: PartitionState, command: TxnCommand): CommandResult {
+export function applySimpleTxn(state: PartitionState, command: TxnCommand): CommandResult {
   const renderer = newRenderer(state);
   let succeeded = true;
   let orderedBytes = 0;

@@ -1,12 +1,12 @@
 // Tests the output of a connection, in which replies and shared messages alternate.
 
 import { assert, assertEquals } from "@std/assert";
-import { latin1FromBytes } from "../../src/base/bytes.ts";
-import { BufferBudget } from "../../src/node/buffer_budget.ts";
-import { OutputQueue } from "../../src/redis/output_queue.ts";
-import { SharedPush } from "../../src/redis/push/shared_push.ts";
-import { PushReply } from "../../src/redis_data/resp/reply.ts";
-import { replyText } from "../../src/redis_data/resp/reply_encoder.ts";
+import { latin1FromBytes } from "../../../src/base/bytes.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
+import { OutputQueue } from "../../../src/redis/connection/output_queue.ts";
+import { SharedPush } from "../../../src/redis/push/shared_push.ts";
+import { PushReply } from "../../../src/redis_data/resp/reply.ts";
+import { replyText } from "../../../src/redis_data/resp/reply_encoder.ts";
 
 Deno.test("replies and messages of any bytes and length keep their order, under any budget", () => {
   const bytes = latin1FromBytes(Uint8Array.from({ length: 256 }, (_, i) => i));

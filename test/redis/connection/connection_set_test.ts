@@ -1,10 +1,10 @@
 // Tests how the commands of a crowd of Redis connections share a node's memory.
 
 import { assert, assertEquals } from "@std/assert";
-import { MiB } from "../../src/base/limits/units.ts";
-import { MemoryLedger } from "../../src/node/memory_ledger.ts";
-import { ConnectionSet } from "../../src/redis/connection_set.ts";
-import { VirtualClock } from "../support/virtual_clock.ts";
+import { MiB } from "../../../src/base/limits/units.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
+import { ConnectionSet } from "../../../src/redis/connection/connection_set.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
 
 function createSet() {
   const ledger = new MemoryLedger(128 * MiB);
@@ -25,14 +25,14 @@ function blockAll(set: ConnectionSet): number {
 }
 
 Deno.test("a crowd's large reads start in turns, which other reads do not wait for", async () => {
-  const { readTurns } = createSet();
-  const turns = Array.from({ length: 5000 }, () => readTurns.take("GET", 1, MiB));
+  const { readSemaphores } = createSet();
+  const turns = Array.from({ length: 5000 }, () => readSemaphores.take("GET", 1, MiB));
   assert(turns.at(-1).started !== undefined);
   for (const other of [["HGET", 1, MiB], ["GET", 2, MiB], ["GET", 1, MiB / 8], ["GET", 1, 10]]) {
-    assertEquals(readTurns.take(...other)?.started, undefined);
+    assertEquals(readSemaphores.take(...other)?.started, undefined);
   }
   for (const { started, end } of turns) end(await started);
-  assertEquals(readTurns.take("GET", 1, MiB).started, undefined);
+  assertEquals(readSemaphores.take("GET", 1, MiB).started, undefined);
 });
 
 Deno.test("some commands may block when connections are at their limit, but not all", () => {

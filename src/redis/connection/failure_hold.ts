@@ -8,11 +8,11 @@ import {
   REDIS_FAILURE_TRANSIT_MS,
   REDIS_PIPELINE_MAX,
   REDIS_READ_SIZE_BYTES_MAX,
-} from "../base/limits.ts";
-import type { Clock } from "../platform/ports.ts";
-import type { CommandClient } from "./commands/command.ts";
+} from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { CommandClient } from "../commands/command.ts";
 import type { ConnectionInput } from "./connection_input.ts";
-import { isOnlyRedirected } from "./pipeline/connection_order.ts";
+import { isOnlyRedirected } from "../pipeline/connection_order.ts";
 
 /** The state of one failed pipeline. The connection drops it when the pipeline has ended. */
 export class FailureHold {

@@ -4,7 +4,7 @@
 // The backlog extends the socket's receive buffer: the input stays unparsed, and `read` returns it
 // before any newer input. Its memory counts in the node's budget (`connection_set.ts`).
 
-import type { Connection } from "../platform/ports.ts";
+import type { Connection } from "../../platform/ports.ts";
 
 /** Sizes of a chunk. The first is small, because most clients that read slowly send nothing. */
 const CHUNK_BYTES_MIN = 256;

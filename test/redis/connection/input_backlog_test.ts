@@ -1,9 +1,9 @@
 // Tests the input that a connection reads behind a blocked write.
 
 import { assertEquals } from "@std/assert";
-import { InputBacklog } from "../../src/redis/input_backlog.ts";
-import { SeededRandom } from "../sim/world/random.ts";
-import { testSeed } from "../support/seed.ts";
+import { InputBacklog } from "../../../src/redis/connection/input_backlog.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { testSeed } from "../../support/seed.ts";
 
 Deno.test("a backlog returns all input in order and frees its memory, however reads interleave", async () => {
   const random = new SeededRandom(testSeed());

@@ -21,7 +21,7 @@ export type KillOutcome = "killed" | "committing" | "none";
 /** Interval between sweeps that remove cancelled requests from the wait queue. */
 const SWEEP_INTERVAL_MS = 100;
 
-export class LongTurns {
+export class LongScheduler {
   readonly memory: LongMemory;
   readonly #clock: Clock;
   readonly #running = new Set<LongTicket>();

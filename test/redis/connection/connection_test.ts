@@ -2,13 +2,13 @@
 // shutdown.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import type { Principal } from "../../src/auth/mod.ts";
-import type { Access } from "../../src/redis/mod.ts";
-import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
-import { failureOf } from "../http/fake_node.ts";
-import { encodeRequest } from "./client.ts";
-import { ManualClock, TestRedisServer } from "./harness.ts";
-import { MemoryNetwork } from "./memory_network.ts";
+import type { Principal } from "../../../src/auth/mod.ts";
+import type { Access } from "../../../src/redis/mod.ts";
+import { ServerError } from "../../../src/redis_data/resp/reply_parser.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { encodeRequest } from "../client.ts";
+import { ManualClock, TestRedisServer } from "../harness.ts";
+import { MemoryNetwork } from "../memory_network.ts";
 
 function createPrincipal(name: string, more: Partial<Principal> = {}): Principal {
   return {

@@ -13,32 +13,32 @@ import {
   REDIS_READ_SIZE_BYTES_MAX,
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SIZE_BYTES_MAX,
-} from "../base/limits.ts";
-import { allowsKey } from "../auth/mod.ts";
-import type { AdmissionGate } from "../node/admission/gate.ts";
-import { type CoarseClock, getCoarseClock } from "../node/coarse_clock.ts";
-import type { Address, Connection, Log } from "../platform/ports.ts";
+} from "../../base/limits.ts";
+import { allowsKey } from "../../auth/mod.ts";
+import type { AdmissionGate } from "../../node/admission/gate.ts";
+import { type CoarseClock, getCoarseClock } from "../../node/coarse_clock.ts";
+import type { Address, Connection, Log } from "../../platform/ports.ts";
 import { ConnectionAdmission, measureRequests } from "./admission.ts";
-import { Client, type ConnectionHandle } from "./client.ts";
+import { Client, type ConnectionHandle } from "../client.ts";
 import { CommandTimer } from "./command_timer.ts";
-import { UNBLOCKED } from "./blocking/blocking_call.ts";
-import { Pipeline } from "./pipeline/pipeline.ts";
-import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
-import type { Request } from "./protocol/request_parser.ts";
+import { UNBLOCKED } from "../blocking/blocking_call.ts";
+import { Pipeline } from "../pipeline/pipeline.ts";
+import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import type { Request } from "../protocol/request_parser.ts";
 import type { ConnectionSet } from "./connection_set.ts";
-import { COMMAND_BYTES, type ReadTurn } from "./read_turns.ts";
-import { prefixOfDatabase } from "../redis_data/databases.ts";
+import { COMMAND_BYTES, type ReadPermit } from "./read_semaphores.ts";
+import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { ConnectionInput } from "./connection_input.ts";
 import { FailureHold } from "./failure_hold.ts";
 import { InputBacklog } from "./input_backlog.ts";
 import { OutputQueue } from "./output_queue.ts";
-import type { Push } from "./push/shared_push.ts";
+import type { Push } from "../push/shared_push.ts";
 import { ReplyMemory } from "./reply_memory.ts";
 import { SharedLinger } from "./shared_linger.ts";
-import { REPLY_TOO_LARGE } from "../redis_data/budget.ts";
-import type { CommandClient, CommandContext } from "./commands/command.ts";
-import { extractKeys } from "./commands/command_info.ts";
-import type { BudgetUse } from "../node/buffer_budget.ts";
+import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
+import type { CommandClient, CommandContext } from "../commands/command.ts";
+import { extractKeys } from "../commands/command_info.ts";
+import type { BudgetUse } from "../../node/buffer_budget.ts";
 
 const NO_REQUEST: Request = { words: [], tooLong: false };
 
@@ -93,8 +93,8 @@ export class ClientConnection implements ConnectionHandle {
   #running: { readonly requests: readonly Request[]; readonly queuedBytes: number } | undefined;
   /** Size with which the running requests count as an upload, once one has turned out to be long. */
   #longBytes = 0;
-  /** The turn that the running requests have among the readers. */
-  #readTurn: ReadTurn | undefined;
+  /** The permit that the running requests hold among the readers. */
+  #readPermit: ReadPermit | undefined;
   /** Whether the connection counts among the set's blocked clients. */
   #isBlocked = false;
   /** Disconnect callback of a waiting command. The connection reads ahead while it is set. */
@@ -260,8 +260,8 @@ export class ClientConnection implements ConnectionHandle {
     }
   }
 
-  /** Takes a turn if the requests only read, and may find a large value or belong to a crowd. */
-  #takeReadTurn(requests: readonly Request[]): ReadTurn | undefined {
+  /** Acquires a permit if the requests only read, and may find a large value or belong to a crowd. */
+  #acquireReadPermit(requests: readonly Request[]): ReadPermit | undefined {
     const { access, commands, service } = this.#context;
     const { database, principal } = this.client;
     const onlyRead = requests.every(({ words }) =>
@@ -274,8 +274,8 @@ export class ClientConnection implements ConnectionHandle {
         // A wait must not reveal the size of a key that the token cannot read.
         if (access.requiresAuth() && !(principal && allowsKey(principal, key))) continue;
         const sizeBytes = this.#measureValue(key);
-        const turn = this.#set.readTurns.take(words[0], service.partitionOf(key), sizeBytes);
-        if (turn !== undefined) return turn;
+        const permit = this.#set.readSemaphores.take(words[0], service.partitionOf(key), sizeBytes);
+        if (permit !== undefined) return permit;
       }
     }
     const [{ words }] = requests;
@@ -284,15 +284,15 @@ export class ClientConnection implements ConnectionHandle {
     const mayBeLarge = this.#set.budget.waitingCount > 0 || command.flags.includes("blocking");
     if (!mayBeLarge && !this.#set.isCrowd) return undefined;
     const [key] = extractKeys(command, words);
-    if (mayBeLarge) return this.#set.readTurns.takeUnmeasured(command.name, key);
+    if (mayBeLarge) return this.#set.readSemaphores.takeUnmeasured(command.name, key);
     const partition = service.partitionOf(prefixOfDatabase(database) + (key ?? ""));
-    return this.#set.readTurns.takeSmall(command.name, partition);
+    return this.#set.readSemaphores.takeSmall(command.name, partition);
   }
 
   /** Stops counting the connection among the readers and the blocked clients. */
   #leaveCrowd(): void {
-    this.#readTurn?.end();
-    this.#readTurn = undefined;
+    this.#readPermit?.end();
+    this.#readPermit = undefined;
     if (this.#isBlocked) this.#set.countBlocked(-1);
     this.#isBlocked = false;
   }
@@ -329,8 +329,8 @@ export class ClientConnection implements ConnectionHandle {
   }
 
   #run(requests: readonly Request[]): Promise<void> {
-    if (this.#set.isFrugal) this.#readTurn = this.#takeReadTurn(requests);
-    const started = this.#readTurn?.started;
+    if (this.#set.isFrugal) this.#readPermit = this.#acquireReadPermit(requests);
+    const started = this.#readPermit?.started;
     if (started === undefined) return this.#start(requests);
     this.#admission?.pause();
     this.shrink(Infinity);

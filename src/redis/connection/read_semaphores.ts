@@ -3,8 +3,8 @@
 // rest of the crowd therefore waits before it starts. Each command, partition and order of magnitude
 // has its own semaphore, so other reads do not wait behind the crowd.
 
-import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
-import type { BufferBudget } from "../node/buffer_budget.ts";
+import { CONNECTION_ALLOWANCE_BYTES } from "../../base/limits.ts";
+import type { BufferBudget } from "../../node/buffer_budget.ts";
 
 /** Size of the objects that a command holds while it runs or is blocked. */
 export const COMMAND_BYTES = 16 * 1024;
@@ -12,14 +12,14 @@ export const COMMAND_BYTES = 16 * 1024;
 const BUDGET_SHARE = 1 / 8;
 
 /** A connection's place at a semaphore. */
-export interface ReadTurn {
+export interface ReadPermit {
   /** Absent if the connection need not wait. */
   readonly started: Promise<void> | undefined;
-  /** Call it once, after the turn has started. */
+  /** Call it once, after the permit was granted. */
   end(): void;
 }
 
-export class ReadTurns {
+export class ReadSemaphores {
   readonly #budget: BufferBudget;
   readonly #lanes = new Map<string, { runningCount: number; readonly waiting: (() => void)[] }>();
 
@@ -27,23 +27,23 @@ export class ReadTurns {
     this.#budget = budget;
   }
 
-  /** Returns the turn for reading a value of this size, or undefined if it needs none. */
-  take(command: string, partition: number, sizeBytes: number): ReadTurn | undefined {
+  /** Returns the permit for reading a value of this size, or undefined if it needs none. */
+  take(command: string, partition: number, sizeBytes: number): ReadPermit | undefined {
     if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return undefined;
     return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`, sizeBytes);
   }
 
-  /** Returns the turn for reading a small value, which only the commands of a crowd need. */
-  takeSmall(command: string, partition: number): ReadTurn {
+  /** Returns the permit for reading a small value, which only the commands of a crowd need. */
+  takeSmall(command: string, partition: number): ReadPermit {
     return this.#enter(`${command} ${partition}`);
   }
 
-  /** Returns the turn for reading a value that is on other nodes, or yet to be written. */
-  takeUnmeasured(command: string, key = ""): ReadTurn {
+  /** Returns the permit for reading a value that is on other nodes, or yet to be written. */
+  takeUnmeasured(command: string, key = ""): ReadPermit {
     return this.#enter(`${command}:${key}`);
   }
 
-  #enter(name: string, sizeBytes = 0): ReadTurn {
+  #enter(name: string, sizeBytes = 0): ReadPermit {
     const lane = this.#lanes.get(name) ?? { runningCount: 0, waiting: [] };
     this.#lanes.set(name, lane);
     const budgetBytes = this.#budget.sizeBytes;

@@ -4,12 +4,12 @@
 //
 // The commands that a transaction queues count as one upload, which is complete with `EXEC`.
 
-import { REDIS_QUEUED_SIZE_BYTES_MAX } from "../base/limits.ts";
-import { Cost, estimateCost } from "../node/admission/cost.ts";
-import type { AdmissionGate, Waiter } from "../node/admission/gate.ts";
-import type { Permit } from "../node/admission/permit.ts";
-import type { CommandClient, CommandTable } from "./commands/command.ts";
-import type { Request } from "./protocol/request_parser.ts";
+import { REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { Cost, estimateCost } from "../../node/admission/cost.ts";
+import type { AdmissionGate, Waiter } from "../../node/admission/gate.ts";
+import type { Permit } from "../../node/admission/permit.ts";
+import type { CommandClient, CommandTable } from "../commands/command.ts";
+import type { Request } from "../protocol/request_parser.ts";
 
 /** Number of probes that pass the gate together. */
 const PROBES_MAX = 8;

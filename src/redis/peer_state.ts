@@ -1,8 +1,8 @@
 // Copies the loaded scripts, the cursors and the history of masters from the other nodes after a
 // start. They live only in memory, so a rolling restart would otherwise lose them.
 
-import { Ticker } from "../../node/ticker.ts";
-import type { RedisContext } from "../context.ts";
+import { Ticker } from "../node/ticker.ts";
+import type { RedisContext } from "./context.ts";
 
 const POLL_INTERVAL_MS = 100;
 /**
@@ -12,7 +12,7 @@ const POLL_INTERVAL_MS = 100;
 const ROUNDS_MAX = 10;
 
 /** Starts the copying. It ends by itself, or when the returned ticker is stopped. */
-export function recoverScripts(context: RedisContext): Ticker {
+export function copyPeerState(context: RedisContext): Ticker {
   const { clock, service, scripts, cursors, shares, channels } = context;
   let roundCount = 0;
   let dueMs = 0;

@@ -1,6 +1,6 @@
 // What `GET /cluster/status` says about silent members, beside their effect on the margins.
 
-import { compareNames } from "./names.ts";
+import { compareNames } from "../names.ts";
 import type { ToleranceView } from "./tolerance_view.ts";
 
 /** The parts of a cluster view that say where the replicas are. */

@@ -1,6 +1,6 @@
 // The load on partitions and keys, as the HTTP API, the CLI and the dashboard show it.
 
-import { listVoters } from "./roles.ts";
+import { listVoters } from "../roles.ts";
 
 /** Client operations that a node has executed since it was started. */
 export interface LoadCounts {

@@ -85,7 +85,7 @@ function countOptionWords(options: readonly Option[], word: string): 1 | 2 | und
 export function hasCommand(program: Command, args: readonly string[]): boolean {
   let at = 0;
   while (args[at]?.startsWith("-")) at += countOptionWords(program.options, args[at]) ?? Infinity;
-  return program.commands.some((one) => [one.name(), ...one.aliases()].includes(args[at]));
+  return program.commands.some((one) => one.name() === args[at]);
 }
 
 /** Number of positional arguments (`lock NAME`) before the child command. */

@@ -56,13 +56,13 @@ Deno.test("arguments of the wrong type throw a TypeError that names the problem"
     [() => kv.tryLock(wrong(null)), "name"],
     [() => kv.rateLimit(wrong(undefined), { limit: 1, windowMs: 1 }), "name"],
     [() => kv.batch([wrong({ op: "set", key: "a", value: 1 })]), 'got "set"'],
-    [() => kv.copy(wrong({})), "{prefix:"],
+    [() => kv.cache(wrong({})), "{prefix:"],
     [() => kv.changes(wrong("a")), "{prefix:"],
     [() => connect(wrong(undefined)), "no address"],
   ];
   for (const [call, words] of rejected) await assertRejects(call, TypeError, words);
   assertEquals(cluster.seen, []);
-  await using copy = await kv.copy("a");
+  await using copy = await kv.cache("a");
   assertEquals(copy.size, 0);
 });
 

@@ -32,7 +32,7 @@ Deno.test("the cache serves stale reads under its prefix, and the cluster serves
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10 });
+  await using copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10 });
   assertEquals(copy.size, 5);
   asked(cluster);
   const { value, revision } = await kv.get<{ name: string }>("config/a", STALE);
@@ -59,7 +59,7 @@ Deno.test("a cache picks up other clients' changes and always reflects its own c
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using _copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10 });
+  await using _copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10 });
   await kv.set("config/a", "mine");
   assertEquals((await kv.get("config/a", STALE)).value, "mine");
   await writer.set("config/b", "theirs");
@@ -77,7 +77,7 @@ Deno.test("a cache serves lists and resumes them from a cursor", async () => {
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using _copy = await kv.copy({ prefix: "config/" });
+  await using _copy = await kv.cache({ prefix: "config/" });
   asked(cluster);
   const keysOf = async (options: object, selector = {}) => {
     const keys: unknown[] = [];
@@ -112,7 +112,7 @@ Deno.test("a cache reloads after history-gone, and closes when it exceeds maxByt
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10, maxBytes: 10_000 });
+  await using copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10, maxBytes: 10_000 });
   let rejected = 0;
   cluster.fate = ({ target }) =>
     target.startsWith("/watch") && rejected++ === 0
@@ -132,7 +132,7 @@ Deno.test("a cache reloads after history-gone, and closes when it exceeds maxByt
   assertEquals((await kv.get("config/a", STALE)).value, "after the gap");
   assertEquals(asked(cluster), 1);
   const error = await assertRejects(
-    () => kv.copy({ prefix: "" }, { maxBytes: 10_000 }),
+    () => kv.cache({ prefix: "" }, { maxBytes: 10_000 }),
     PontoonError,
   );
   assertEquals(error.code, "copy-too-large");
@@ -143,7 +143,7 @@ Deno.test("a read-through cache fetches each key once until the key changes", as
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10, keep: "read" });
+  await using copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10, keep: "read" });
   assertEquals(copy.size, 0);
   asked(cluster);
   for (let i = 0; i < 5; i++) assertEquals((await kv.get("config/a", STALE)).value, { name: "a" });
@@ -173,7 +173,7 @@ Deno.test("a cache serves no lists while it lacks a leaderless partition", async
     if (target.startsWith("/watch")) node.nextFailure = failureOf("no-leader");
     return undefined;
   };
-  await using _copy = await kv.copy({ prefix: "config/" });
+  await using _copy = await kv.cache({ prefix: "config/" });
   asked(cluster);
   assertEquals(
     await Array.fromAsync(kv.list({ prefix: "config/" }, STALE)).then((all) => all.length),
@@ -187,7 +187,7 @@ Deno.test("the old contents serve reads while a cache reloads", async () => {
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using _copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10 });
+  await using _copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10 });
   const scanning = Promise.withResolvers<void>();
   const released = Promise.withResolvers<undefined>();
   cluster.fate = ({ target }) => {
@@ -212,7 +212,7 @@ Deno.test("a cache's age and its TTLs count from the start of the request", asyn
     if (target.startsWith("/watch")) await new Promise((resolve) => setTimeout(resolve, 150));
     return undefined;
   };
-  await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 60_000 });
+  await using copy = await kv.cache({ prefix: "config/" }, { intervalMs: 60_000 });
   // A timer may fire slightly early.
   assert(copy.ageMs >= 140, `${copy.ageMs}`);
   asked(cluster);
@@ -225,7 +225,7 @@ Deno.test("a read is not cached if a poll delivered a newer change in the meanti
   await using writer = await cluster.connect();
   await fill(writer);
   await using kv = await cluster.connect();
-  await using _copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10, keep: "read" });
+  await using _copy = await kv.cache({ prefix: "config/" }, { intervalMs: 10, keep: "read" });
   let polls = 0;
   let isFirst = true;
   cluster.fate = async ({ target, method }) => {

@@ -31,9 +31,9 @@ Deno.test("each admin change is one POST that is not retried", async () => {
       zone: null,
     }],
     [(admin) => admin.raiseLevel(options), "level", { action: "raise" }],
-    [(admin) => admin.setReplicationFactor(5, options), "replicas", { copies: 5 }],
+    [(admin) => admin.setReplicationFactor(5, options), "replicas", { replicas: 5 }],
     [(admin) => admin.setReplicationFactor(1, { ...options, force: true }), "replicas", {
-      copies: 1,
+      replicas: 1,
       force: true,
     }],
     [(admin) => admin.setLeaderPlacement("spread", options), "leaders", { placement: "spread" }],
@@ -76,11 +76,14 @@ Deno.test("a new replication factor is forced only on request, and returns its t
   const tolerance = { missing: 1, survives: 0 };
   for (
     const [options, body] of [
-      [undefined, '{"copies":2}'],
-      [{ force: false }, '{"copies":2,"force":false}'],
+      [undefined, '{"replicas":2}'],
+      [{ force: false }, '{"replicas":2,"force":false}'],
     ]
   ) {
-    const { request, result } = await capture((admin) => admin.setCopies(2, options), tolerance);
+    const { request, result } = await capture(
+      (admin) => admin.setReplicationFactor(2, options),
+      tolerance,
+    );
     assertEquals([request.body, result], [body, tolerance]);
   }
 });

@@ -49,21 +49,21 @@ Deno.test("a list keeps its first watch cursor, and records the indexes of every
 
 Deno.test("later pages use the snapshot of the first, and a complete list releases none", async () => {
   const { caller, sent } = scripted(
-    page("a", "1", { moment: "s" }),
-    page("b", null, { moment: "s" }),
+    page("a", "1", { snapshot: "s" }),
+    page("b", null, { snapshot: "s" }),
   );
   const list = new PagedList(caller, {}, { snapshot: true, pageSize: 1 });
   assertEquals(
-    [list.snapshot, await keysOf(list), list.snapshot, list.moment],
-    [undefined, "ab", "s", "s"],
+    [list.snapshot, await keysOf(list), list.snapshot],
+    [undefined, "ab", "s"],
   );
-  assertEquals(targets(sent), ["/keys?moment=new&limit=1", "/keys?moment=s&limit=1&cursor=1"]);
+  assertEquals(targets(sent), ["/keys?snapshot=new&limit=1", "/keys?snapshot=s&limit=1&cursor=1"]);
 });
 
 Deno.test("an incomplete list releases only a snapshot that it has created", async () => {
-  const release = "/keys/moment?moment=s";
+  const release = "/keys/moment?snapshot=s";
   for (const [snapshot, expected] of [[true, [release]], ["s", []], [undefined, []]]) {
-    const { caller, sent, options } = scripted(page("a", "1", { moment: "s" }), sdkError("lost"));
+    const { caller, sent, options } = scripted(page("a", "1", { snapshot: "s" }), sdkError("lost"));
     assertEquals(await keysOf(new PagedList(caller, {}, { snapshot, limit: 1 })), "a");
     assertEquals(targets(sent.slice(1)), expected);
     if (snapshot === true) assertEquals(options[1], { timeoutMs: RELEASE_TIMEOUT_MS });

@@ -45,7 +45,7 @@ Deno.test("a cache does not serve keys that its client has cleared", async () =>
   const cluster = newCluster();
   await using kv = await cluster.connect();
   for (const key of ["app/session/1", "app/session/2", "app/user"]) await kv.set(key, "x");
-  await kv.copy({ prefix: "app/" }, NO_POLLS);
+  await kv.cache({ prefix: "app/" }, NO_POLLS);
   await kv.clear({ prefix: "app/session/" });
   assertEquals((await kv.get("app/session/1", STALE)).value, null);
   const minApplied = Number(cluster.seen.at(-1).headers.get("pontoon-min-applied"));
@@ -58,7 +58,7 @@ Deno.test("a list that a cache cannot serve does not miss own writes at a laggin
     const cluster = newCluster();
     await using kv = await cluster.connect();
     await kv.set("app/a", "x");
-    await kv.copy({ prefix: "app/" }, { ...NO_POLLS, keep });
+    await kv.cache({ prefix: "app/" }, { ...NO_POLLS, keep });
     const { text } = await cluster.api.get("/keys?prefix=app%2F");
     cluster.fate = ({ target }) =>
       target.includes("consistency=stale") ? new Response(text) : undefined;

@@ -43,7 +43,7 @@ Deno.test("an abandoned list can be resumed from its snapshot", async () => {
   let cursor;
   for await ({ cursor } of list.pages()) break;
   await kv.set("e", "now");
-  const rest = await Array.fromAsync(kv.list({}, { moment: list.moment, cursor }));
+  const rest = await Array.fromAsync(kv.list({}, { snapshot: list.snapshot, cursor }));
   assertEquals(rest.map(({ value }) => value), ["then", "then", "then", "then"]);
 });
 

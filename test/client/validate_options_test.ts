@@ -1,11 +1,7 @@
 // Checks the validation of numbers, selectors and the snapshot option.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import {
-  normalizeSelector,
-  requirePositive,
-  selectSnapshot,
-} from "../../src/client/validate_options.ts";
+import { normalizeSelector, requirePositive } from "../../src/client/validate_options.ts";
 
 Deno.test("a positive option is at least 1, and the error names the option", () => {
   requirePositive({ a: 1, b: Infinity });
@@ -22,9 +18,4 @@ Deno.test("a string or bytes are a prefix, and an object needs a bound unless it
     assertEquals(normalizeSelector(selector), selector);
   }
   assertThrows(() => normalizeSelector({ key: "a", prefixes: [] }), TypeError, "got key, prefixes");
-});
-
-Deno.test("a snapshot may be given under either name, but not both", () => {
-  assertEquals([{}, { snapshot: "a" }, { moment: "b" }].map(selectSnapshot), [undefined, "a", "b"]);
-  assertThrows(() => selectSnapshot({ snapshot: "a", moment: "a" }), TypeError, "both");
 });

@@ -3,11 +3,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { readdirSync } from "node:fs";
+import { CATALOGUE } from "../../scripts/bench/catalogue.ts";
 import { createProgram } from "../../src/cli/program.ts";
 import { codeBlocks, codeSpans, listPages } from "../support/pages.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const read = (path) => Deno.readTextFileSync(new URL(path, ROOT));
 const PAGES = listPages();
 const PROGRAM = createProgram({});
 
@@ -58,10 +58,8 @@ Deno.test("every kv command in the manual exists, with its options", () => {
 });
 
 Deno.test("every benchmark in the manual exists, and is spelled `bench NAME`", () => {
-  const { tasks } = JSON.parse(read("deno.json"));
   const scripts = readdirSync(new URL("scripts/bench", ROOT));
-  const exists = (name) =>
-    `bench:${name}` in tasks || scripts.includes(`${name.replaceAll("-", "_")}.ts`);
+  const exists = (name) => name in CATALOGUE || scripts.includes(`${name.replaceAll("-", "_")}.ts`);
   const named = PAGES.flatMap((page) => listCode(page))
     .map((code) => /(?:^|task )bench([ :])([a-z][a-z-]*)/.exec(code)).filter(Boolean);
   assert(named.length > 20, `found only ${named.length} benchmarks`);

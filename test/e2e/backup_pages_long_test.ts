@@ -77,10 +77,10 @@ Deno.test({
 
     /** Brings about the situation that the page describes before a command. */
     async function prepare(command) {
-      if (command.includes("new1")) await kv(fresh, "delete", "--prefix", "tenant/");
+      if (command.includes("new1")) await kv(fresh, "del", "--prefix", "tenant/");
       if (command.includes("--resume")) Deno.truncateSync(folder.file("monday.kvb"), 100);
       if (/tenant\/7\/ --dry-run/.test(command)) {
-        await kv(old, "delete", "tenant/7/a");
+        await kv(old, "del", "tenant/7/a");
         await kv(old, "put", "tenant/8/a", values["tenant/8/a"] = "newer");
       }
       if (!command.includes("--lost")) return;

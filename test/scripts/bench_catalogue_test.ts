@@ -1,15 +1,10 @@
-// Tests that the released `bench:NAME` tasks still lead to their scripts.
+// Tests the catalogue of named benchmarks.
 
-import { assert, assertEquals } from "@std/assert";
-import config from "../../deno.json" with { type: "json" };
+import { assert } from "@std/assert";
 import { CATALOGUE } from "../../scripts/bench/catalogue.ts";
 
-Deno.test("every benchmark alias names a benchmark whose script exists", () => {
-  const aliases = Object.entries(config.tasks).filter(([task]) => task.startsWith("bench:"));
-  assert(aliases.length > 0);
-  for (const [task, command] of aliases) {
-    const name = task.slice("bench:".length);
-    assertEquals(command.split(" ").at(-1), name);
+Deno.test("every named benchmark has its script", () => {
+  for (const name of Object.keys(CATALOGUE)) {
     const script = new URL(`../../scripts/bench/${CATALOGUE[name].script}`, import.meta.url);
     assert(Deno.statSync(script).isFile, name);
   }

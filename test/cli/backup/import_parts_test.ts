@@ -174,7 +174,7 @@ Deno.test("a key that follows its own unfinished collection is kept", async () =
 Deno.test("a collection that disappears between parts is a conflict unless its TTL has elapsed", async () => {
   for (const [ttlMs, expected] of [[1000, 0], [3_600_000, 4]]) {
     await using target = new Target();
-    using _ = afterEachPart(() => run(["delete", "list", "-e", target.url]));
+    using _ = afterEachPart(() => run(["del", "list", "-e", target.url]));
     const { code, err } = await target.import(parts("list", "abc", { ttlMs }));
     assertEquals(code, expected, err);
     assertEquals(await target.list("list"), undefined);

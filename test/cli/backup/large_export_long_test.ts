@@ -108,7 +108,7 @@ Deno.test("a repeated import with --if-absent names partial collections, and cha
   assertMatch(refused.err, /3 keys .*first pages.*: hash, list, zset\n.*import is incomplete/);
   assert(equal(itemsOf(target), partial), "an existing collection was changed");
 
-  for (const key of Object.keys(partial)) await kv(target, "delete", key);
+  for (const key of Object.keys(partial)) await kv(target, "del", key);
   assertEquals((await importText(whole)).code, 0);
   assert(equal(itemsOf(target), itemsOf(source)), "the target differs from the source");
   const repeated = await importText(whole);
@@ -116,7 +116,7 @@ Deno.test("a repeated import with --if-absent names partial collections, and cha
   assertMatch(repeated.err, /3 keys already existed and were skipped\n$/);
 
   // The hash is a string, and the list has other items. Only the list may be a partial copy.
-  await kv(target, "set", "hash", "own");
+  await kv(target, "put", "hash", "own");
   const before = itemsOf(target);
   const edit = (line) => JSON.parse(line).key === "list" ? line.replace("x3000", "changed") : line;
   const changed = await importText(lines.map(edit).join("\n"));

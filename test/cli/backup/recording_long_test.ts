@@ -195,7 +195,7 @@ for (const [command, ...flags] of [["backup", "--force"], ["export"]]) {
     Deno.symlinkSync(file, link);
     const previous = Deno.readFileSync(file);
     await good(source, "put", "a", "second");
-    source.cut = (path) => /\/copy|moment=/.test(path) ? "refuse" : undefined;
+    source.cut = (path) => /\/copy|snapshot=/.test(path) ? "refuse" : undefined;
     assertEquals((await kv(source, command, link, ...flags)).code, 1);
     assertEquals(Deno.readFileSync(file), previous);
     source.cut = () => undefined;

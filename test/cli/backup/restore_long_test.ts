@@ -23,7 +23,7 @@ async function good(cluster, ...args) {
 
 async function set(cluster, values) {
   for (const [key, value] of Object.entries(values)) {
-    await good(cluster, ...value === null ? ["delete", key] : ["put", key, value]);
+    await good(cluster, ...value === null ? ["del", key] : ["put", key, value]);
   }
 }
 

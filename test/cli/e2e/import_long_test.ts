@@ -142,7 +142,7 @@ Deno.test("lines before an invalid line are imported, and --resume continues aft
     assertMatch((await kv(["import", "--resume", file])).err, /Line 3: /);
     write('{"key":"p/3","value":"x"}\n');
     assertEquals((await kv(["import", "--resume", file])).code, 0);
-    assertEquals((await kv(["ls", "p/", "--keys-only", "-o", "raw"])).out, "p/3\n");
+    assertEquals((await kv(["scan", "p/", "--keys-only", "-o", "raw"])).out, "p/3\n");
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

@@ -31,7 +31,6 @@ Deno.test("a linearizable list, a snapshot and the cluster's cursor bypass the c
       {},
       { ...STALE, cursor: "AQ" },
       { ...STALE, snapshot: true },
-      { ...STALE, moment: "s" },
     ]
   ) {
     assertEquals(registry.list({ prefix: "p" }, options, toCluster), [

@@ -23,7 +23,7 @@ Deno.test("a run pins its snapshot once, reads from it and releases it once", as
     assertEquals(sent, [
       `POST /keys/moment${query}`,
       { snapshot: "s" },
-      "DELETE /keys/moment?moment=s",
+      "DELETE /keys/moment?snapshot=s",
     ]);
   }
   const failed = new RunClaim(scripted([sdkError("deadline")]).caller, remaining, { pin: 2 });

@@ -117,7 +117,7 @@ Deno.test("a run on a snapshot validates nothing, and reads TTLs from the snapsh
     "POST /keys/moment",
     { then: [{ op: "get", key: "a" }], snapshot: "s" },
     "GET /key/a?limit=1&snapshot=s",
-    "GET /keys?start=p&end=q&moment=s&limit=2000",
+    "GET /keys?start=p&end=q&snapshot=s&limit=2000",
   ]);
 });
 

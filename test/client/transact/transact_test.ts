@@ -110,7 +110,7 @@ Deno.test("a callback's error ends the transaction and releases its snapshot", a
     throw new Error("mine");
   });
   await assertRejects(() => result, Error, "mine");
-  assertEquals(sent.at(-1), "DELETE /keys/moment?moment=s");
+  assertEquals(sent.at(-1), "DELETE /keys/moment?snapshot=s");
   await assertRejects(() => saved.get("k"), TypeError, "after its callback ended");
 });
 

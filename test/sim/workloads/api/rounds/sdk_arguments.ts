@@ -59,7 +59,6 @@ export const SDK_POOLS: Readonly<Record<string, (context: ArgumentContext) => un
   maxStalenessMs: () => [STALENESS_MS],
   maxWatches: () => [4, 64],
   min: () => [-2, 0n],
-  moment: wanted,
   pageSize: () => [1, 2, 100],
   prefix: ({ prefix }) => [prefix, prefix, `${prefix}b`],
   progress: flag,

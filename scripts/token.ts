@@ -78,8 +78,9 @@ export async function tokenCommand(args: string[]): Promise<number> {
 /** Parses the arguments. Returns undefined if the user asked for help. */
 function readOptions(args: string[]): Options | undefined {
   const text = { type: "string" } as const;
-  const { values, positionals } = parseArgs({
+  const { values, positionals, tokens: words } = parseArgs({
     args,
+    tokens: true,
     allowPositionals: true,
     options: {
       roles: text,
@@ -92,6 +93,13 @@ function readOptions(args: string[]): Options | undefined {
     },
   });
   if (values.help) return undefined;
+  // The parser keeps an option's last value, which may grant more than the first one.
+  const given = words.flatMap((word) => word.kind === "option" ? word.name : []);
+  const repeated = given.find((name, i) => name !== "prefix" && given.indexOf(name) < i);
+  if (repeated !== undefined) {
+    const advice = repeated === "roles" ? ": list them with commas, as in --roles read,write" : "";
+    throw new UsageError(`--${repeated} must be given only once${advice}`);
+  }
   const { roles, prefix, owner, rate, concurrency, file } = values;
   const settings: Settings = {
     ...owner !== undefined && { owner },

@@ -81,6 +81,8 @@ Deno.test("a slip creates no token, widens none and passes on no admin role", as
         "rotate ops job",
         "rotate job ops",
         "new --roles read --owner opps",
+        "new --roles read --roles write",
+        "new --roles read --rate 1 --rate=9",
         "revoke",
         "list --prefix app/",
       ]

@@ -2,6 +2,7 @@
 // identifies the directory, and a non-empty directory without the marker is never modified.
 
 import { join } from "node:path";
+import { makePrivateDirectory } from "../../src/platform/private_files.ts";
 import { CONTROL_FILE } from "./control_server.ts";
 import { ClusterError, type ClusterOptions, HOST } from "./options.ts";
 import { planRoster, type Roster } from "./roster.ts";
@@ -169,7 +170,7 @@ function claim(options: ClusterOptions): DataDirClaim {
         "so it is not a cluster's data directory",
     );
   }
-  Deno.mkdirSync(dataDir, { recursive: true });
+  makePrivateDirectory(dataDir);
   const file = openAndLock(dataDir);
   try {
     const marker = readMarker(file, join(dataDir, MARKER_FILE));

@@ -4,6 +4,7 @@
 import { totalmem } from "node:os";
 import { MEMORY_MAX_BYTES_MIN, MEMORY_SHARE_DEFAULT } from "../../src/base/limits.ts";
 import { keepKnownV8Flags } from "../../src/local/v8_flags.ts";
+import { makePrivateDirectory } from "../../src/platform/private_files.ts";
 import { checkoutFlags } from "../support/lock_file.ts";
 import { fileSizeBytes, LoggedProcess } from "../support/logged_process.ts";
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
@@ -85,7 +86,7 @@ export class NodeProcess extends LoggedProcess {
 
   /** Starts the node. A failure to spawn is reported through `status`. */
   constructor(readonly spec: NodeSpec, cluster: ClusterShape) {
-    Deno.mkdirSync(spec.dataDir, { recursive: true });
+    makePrivateDirectory(spec.dataDir);
     if (fileSizeBytes(spec.logPath) > LOG_SIZE_BYTES_MAX) {
       Deno.renameSync(spec.logPath, `${spec.logPath}.1`);
     }

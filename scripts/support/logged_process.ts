@@ -5,6 +5,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
+import { choosePrivateMode } from "../../src/platform/private_files.ts";
 
 /** Size of the log tail that is searched for the reason for an exit. */
 const LOG_TAIL_BYTES = 64 * 1024;
@@ -37,7 +38,7 @@ export class LoggedProcess {
   constructor(command: Command, logFile: string, { hasOwnSession = false } = {}) {
     this.#logFile = logFile;
     this.#logStartBytes = fileSizeBytes(logFile);
-    const log = openSync(logFile, "a");
+    const log = openSync(logFile, "a", choosePrivateMode(logFile));
     this.#child = spawn(command.program, command.args, {
       cwd: command.folder,
       detached: hasOwnSession,

@@ -1,6 +1,7 @@
 // Defines the global options of `kv`, runs a command line, and converts errors to exit codes.
 
 import { Command, CommanderError, Option } from "commander";
+import { redactSecrets } from "../base/redaction.ts";
 import { Context, type GlobalOptions, type Run } from "./context.ts";
 import { PONTOON_VERSION } from "../base/version.ts";
 import { PontoonError } from "../client/mod.ts";
@@ -43,7 +44,10 @@ export function assembleProgram(groups: readonly CommandGroup[], io: Io): Comman
     )
     .option("--timeout <duration>", "timeout per operation, including retries [10s]")
     .option("--token-file <file>", "file that contains the bearer token [PONTOON_TOKEN]")
-    .option("--ca <file>", "certificate authority to trust for https:// nodes [PONTOON_CA]")
+    .option(
+      "--ca <file>",
+      "certificate authority to trust; makes https:// the default [PONTOON_CA]",
+    )
     .option("--key64", "read key arguments as base64url, for binary keys")
     .option("-v, --verbose", "log every attempt to standard error")
     .version(PONTOON_VERSION, "-V, --version", "print the version")
@@ -60,7 +64,7 @@ export function assembleProgram(groups: readonly CommandGroup[], io: Io): Comman
 function setOutput(command: Command, io: Io): void {
   command.exitOverride().configureOutput({
     writeOut: (text) => io.out.write(text),
-    writeErr: (text) => io.err.write(text),
+    writeErr: (text) => io.err.write(redactSecrets(text)),
     getOutHelpWidth: () => Math.min(100, io.out.columns()),
     getErrHelpWidth: () => Math.min(100, io.err.columns()),
   });
@@ -120,7 +124,7 @@ export async function runProgram(
       // Requested help is not an error. In other cases commander has already printed a message.
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
-    const message = errorMessage(error);
+    const message = redactSecrets(errorMessage(error));
     if (message !== "") io.err.write(`kv: ${printableLines(message)}\n`);
     if (error instanceof PontoonError && error.code === "unauthorized") {
       io.err.write("Pass a valid token with --token-file or PONTOON_TOKEN.\n");

@@ -9,8 +9,9 @@ import {
   PontoonError,
   type ReadOptions,
 } from "../client/mod.ts";
+import { baseUrl, completeAddress } from "../client/calls/addresses.ts";
 import { withoutResends } from "../client/calls/connect_errors.ts";
-import { CaFile, TokenFile } from "./credential_files.ts";
+import { CaFile, requireToken, TokenFile } from "./credential_files.ts";
 import { usage } from "./exit.ts";
 import {
   decodeBase64,
@@ -103,16 +104,23 @@ export class Context implements AsyncDisposable {
     return (this.options.endpoints ?? this.io.env("PONTOON_ENDPOINTS")) !== undefined;
   }
 
+  /** The addresses of the nodes. Throws `TypeError` for a malformed one. */
   get endpoints(): string[] {
     const text = this.options.endpoints ?? this.io.env("PONTOON_ENDPOINTS") ?? ENDPOINTS_DEFAULT;
     const endpoints = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
     if (endpoints.length === 0) throw usage("--endpoints must list at least one address");
-    return endpoints;
+    for (const address of endpoints) baseUrl(address);
+    // Whoever names a CA expects TLS, and must not send a token in clear text by default.
+    return this.#caFile
+      ? endpoints.map((address) => completeAddress(address, "https:"))
+      : endpoints;
   }
 
   /** The bearer token, or undefined if none is configured. Each use reads the token file again. */
   get token(): string | undefined {
-    return this.#tokenFile?.read() ?? (this.io.env("PONTOON_TOKEN") || undefined);
+    if (this.#tokenFile !== undefined) return this.#tokenFile.read();
+    const token = this.io.env("PONTOON_TOKEN") || undefined;
+    return token && requireToken(token, "PONTOON_TOKEN");
   }
 
   /** Returns the requested output format, or the command's default `suitable`. */

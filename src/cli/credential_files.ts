@@ -1,7 +1,8 @@
 // The CA file and the token file of a command, which an operator may replace while it runs. A file
-// must be usable at first. If it is missing or empty later, as during its replacement, the last
+// must be usable at first. If it is missing or invalid later, as during its replacement, the last
 // content stays in force.
 
+import { isValidToken } from "../client/authorization.ts";
 import { usage } from "./exit.ts";
 import { readTextFile } from "./input.ts";
 
@@ -61,6 +62,12 @@ export class CaFile implements Disposable {
   }
 }
 
+/** Returns the token in `text`. Throws `Exit`, which names `source` and does not quote the text. */
+export function requireToken(text: string, source: string): string {
+  if (isValidToken(text)) return text.trim();
+  throw usage(`Cannot use the token: ${source} must contain one token and nothing else`);
+}
+
 export class TokenFile {
   readonly #path: string;
   #last: string | undefined;
@@ -71,9 +78,10 @@ export class TokenFile {
 
   /** Reads the token. Only the first call can throw. */
   read(): string {
-    return this.#last = this.#last === undefined
-      ? readTextFile(this.#path).trim()
-      : tryReadTextFile(this.#path).trim() || this.#last;
+    const path = this.#path;
+    if (this.#last === undefined) return this.#last = requireToken(readTextFile(path), path);
+    const text = tryReadTextFile(path).trim();
+    return this.#last = text !== "" && isValidToken(text) ? text : this.#last;
   }
 
   /** The result of the last `read`. */

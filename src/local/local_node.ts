@@ -8,6 +8,7 @@ import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs"
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkDenoVersion } from "../base/deno_version.ts";
+import { choosePrivateMode } from "../platform/private_files.ts";
 import { denoEnvironment, findDeno } from "./find_deno.mjs";
 import { keepKnownV8Flags } from "./v8_flags.ts";
 
@@ -78,7 +79,8 @@ export class LocalNode {
   constructor(options: LocalNodeOptions) {
     const [deno, ...first] = denoCommand();
     const args = [...first, ...denoArguments(options)];
-    this.#log = openSync(join(options.dir, "node.log"), "a+");
+    const logFile = join(options.dir, "node.log");
+    this.#log = openSync(logFile, "a+", choosePrivateMode(logFile));
     try {
       this.#logStartBytes = fstatSync(this.#log).size;
       this.#child = spawn(deno, args, {

@@ -1,10 +1,11 @@
 // Implements `openLocal()`: starts a node, waits until it is ready, and ties it to a client.
 
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect } from "../client/mod.ts";
+import { makePrivateDirectory } from "../platform/private_files.ts";
 import { bypassProxy, type DirectFetch } from "./direct_fetch.ts";
 import { LocalNode } from "./local_node.ts";
 import type { LocalKv, LocalOptions, OpenLocal } from "./types.ts";
@@ -63,6 +64,6 @@ function requireInteger(name: string, value: number, max: number): void {
 function createDir(dir: string | URL): string {
   if (dir === "") throw new TypeError("dir must not be empty; omit it for a temporary directory");
   const path = typeof dir === "string" ? resolve(dir) : resolve(fileURLToPath(dir));
-  mkdirSync(path, { recursive: true });
+  makePrivateDirectory(path);
   return path;
 }

@@ -1,5 +1,6 @@
 // How a node or an edge proxy exits when it cannot start. The codes are those of sysexits.h.
 
+import { redactSecrets } from "../base/redaction.ts";
 import { DiskError } from "../platform/ports.ts";
 
 const EXIT_USAGE = 64;
@@ -47,6 +48,6 @@ function describe(cause: unknown): string {
 }
 
 function exit(message: string, code: number): never {
-  console.error(`pontoon: ${message}`);
+  console.error(`pontoon: ${redactSecrets(message)}`);
   Deno.exit(code);
 }

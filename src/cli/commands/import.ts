@@ -22,7 +22,7 @@ export function addImportCommand(program: Command, run: Run): void {
     .option("--if-absent", "skip keys that already exist")
     .option(
       "--redis <host:port>",
-      "import from a running Redis server or cluster; also redis[s]://USER:PASSWORD@HOST:PORT/DB",
+      "import from a running Redis server or cluster; also redis[s]://USER@HOST:PORT/DB",
     )
     .option("--redis-ca <file>", "with rediss://: the certificate authority to trust")
     .option("--redis-cert <file>", "with rediss://: the client certificate")
@@ -52,7 +52,10 @@ A line needs a key and a value, which is a string or any other JSON. "ttl" is in
 CSV needs the columns key and value, and may have ttl. Each field of a plain JSON object becomes a
 key. The output of etcdctl get -w json and of consul kv export is read as it is.
 
-With --redis, anything that cannot be copied is named, and the exit code is 1.
+Anything that cannot be copied is named, and the exit code is 1.
+
+With --redis, the password comes from REDISCLI_AUTH. In the address, as USER:PASSWORD@, it is
+visible to every user of the machine.
 
   kv import backup.ndjson
   kv import users.csv --key-column id --value-column email
@@ -77,5 +80,6 @@ async function importFromAnywhere(
   if (files[0] !== "-" || options.format !== undefined) {
     throw usage("--redis cannot be combined with a file");
   }
-  await importFromRedis(context, { ...options, redis });
+  const redisPassword = context.io.env("REDISCLI_AUTH");
+  await importFromRedis(context, { ...options, redis, redisPassword });
 }

@@ -1,7 +1,8 @@
 // Minimal pipelining Redis client for the source of an import. Commands and replies are binary-safe
 // strings with one character per byte.
 
-import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
+import { bytesFromLatin1, concatBytes, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { redactAddress } from "../../base/redaction.ts";
 import { type ParsedReply, ReplyParser, ServerError } from "../../redis_data/resp/reply_parser.ts";
 import { errorMessage, EXIT, Exit, usage } from "../exit.ts";
 import { readTextFile } from "../input.ts";
@@ -12,9 +13,11 @@ const READ_SIZE_BYTES = 256 * 1024;
 /** Pause in a large reply after which the bytes received so far are parsed. */
 const PARSE_DELAY_MS = 20;
 
-/** The source as given on the command line. The last three fields name PEM files. */
+/** The source as given on the command line. The CA, certificate and key are PEM files. */
 export interface RedisOptions {
   readonly redis: string;
+  /** Password to use if the address has none. */
+  readonly redisPassword?: string;
   readonly redisCa?: string;
   readonly redisCert?: string;
   readonly redisKey?: string;
@@ -37,12 +40,12 @@ type Socket = Pick<Deno.Conn, "read" | "write" | "close">;
 
 /** Parses the source's address and reads its certificates. Throws `Exit`. */
 export function parseRedisAddress(options: RedisOptions): RedisAddress {
-  const { redis, redisCa, redisCert, redisKey } = options;
+  const { redis, redisPassword = "", redisCa, redisCert, redisKey } = options;
   const url = URL.parse(redis.includes("://") ? redis : `redis://${redis}`);
   if (!url?.hostname || !/^rediss?:$/.test(url.protocol) || !/^(\/\d*)?$/.test(url.pathname)) {
     throw usage(
       "--redis must be HOST:PORT or redis[s]://USER:PASSWORD@HOST:PORT/DB, with / ? # in the " +
-        `password percent-encoded: got ${redis.replace(/^(\w+:\/\/)?.*@/s, "$1***@")}`,
+        `password percent-encoded: got ${redactAddress(redis)}`,
     );
   }
   const isTls = url.protocol === "rediss:";
@@ -57,7 +60,7 @@ export function parseRedisAddress(options: RedisOptions): RedisAddress {
     hostname: url.hostname.replace(/^\[|\]$/g, ""),
     port: Number(url.port || 6379),
     user: decodePercent(url.username),
-    password: decodePercent(url.password),
+    password: decodePercent(url.password) || latin1FromBytes(utf8Bytes(redisPassword)),
     database: url.pathname.length > 1 ? Number(url.pathname.slice(1)) : undefined,
     tls: isTls ? { caCerts: ca ? [ca] : undefined, cert, key } : undefined,
   };

@@ -1,6 +1,7 @@
 // Selects the generation that holds a restore point, reassembles its backup file, and checks the
 // other generations.
 
+import { choosePrivateMode } from "../../platform/private_files.ts";
 import { formatTime, parseRestorePoint, type RestorePoint } from "../backup/restore_point.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
@@ -142,7 +143,7 @@ export async function download(
   const { manifest } = generation;
   const name = repository.describe(manifest);
   context.note(`kv: reading ${name}`);
-  using file = Deno.openSync(path, { write: true, create: true });
+  using file = Deno.openSync(path, { write: true, create: true, mode: choosePrivateMode(path) });
   const output = outputTo(file);
   let isWhole = true;
   try {

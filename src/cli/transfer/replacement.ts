@@ -3,6 +3,7 @@
 
 import fs from "node:fs";
 import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
+import { choosePrivateMode } from "../../platform/private_files.ts";
 import { outputTo } from "../io.ts";
 import { syncDirectoryOf } from "./resume_file.ts";
 
@@ -45,7 +46,7 @@ export class Replacement {
   /** Opens the new file for writing, with the owner and mode of the previous file if it may. */
   open(): Deno.FsFile {
     // The file is private until it has its owner.
-    const mode = this.#info?.mode ? 0o600 : undefined;
+    const mode = this.#info?.mode ? 0o600 : choosePrivateMode(this.path);
     const file = Deno.openSync(this.path, { write: true, create: true, mode });
     // A resumed run must be able to open it again, even if the previous file is read-only.
     this.#adoptAccess(0o600);

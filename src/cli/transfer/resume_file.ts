@@ -1,7 +1,9 @@
 // JSON checkpoint files that let long-running commands resume after an interruption.
 
 import { dirname } from "node:path";
+import { choosePrivateMode } from "../../platform/private_files.ts";
 import { EXIT, Exit } from "../exit.ts";
+import { outputTo } from "../io.ts";
 
 export function readState<T>(file: string): T | undefined {
   try {
@@ -21,9 +23,15 @@ export function stateToResume<T>(file: string): T {
 
 /** Replaces the checkpoint durably. A crash or power loss leaves the old or the new state. */
 export function writeState(file: string, state: unknown): void {
-  Deno.writeTextFileSync(`${file}.tmp`, JSON.stringify(state));
   {
-    using written = Deno.openSync(`${file}.tmp`, { write: true });
+    const mode = choosePrivateMode(file);
+    using written = Deno.openSync(`${file}.tmp`, {
+      write: true,
+      create: true,
+      truncate: true,
+      mode,
+    });
+    outputTo(written).write(JSON.stringify(state));
     written.syncSync();
   }
   Deno.renameSync(`${file}.tmp`, file);

@@ -1,5 +1,7 @@
 // Parses the addresses of nodes, as users give them to `connect` and to the CLI.
 
+import { redactAddress } from "../../base/redaction.ts";
+
 const SCHEME = /^https?:\/\//i;
 
 /**
@@ -13,7 +15,7 @@ export function completeAddress(address: string, scheme = "http:"): string {
 }
 
 /** Normalizes a URL or `host:port` to a base URL, which keeps a path prefix. Throws `TypeError`. */
-export function baseUrl(address: string): string {
+export function baseUrl(address: string, scheme?: string): string {
   // The address is not quoted, because such a URL often holds a password.
   if (/^(redis|valkey)s?:\/\//i.test(address)) {
     throw new TypeError(
@@ -21,15 +23,16 @@ export function baseUrl(address: string): string {
         "such as http://127.0.0.1:7001, or give this URL to a Redis client",
     );
   }
+  const refusal = `Cannot connect to "${redactAddress(address)}"`;
   let url: URL;
   try {
-    url = new URL(completeAddress(address));
+    url = new URL(completeAddress(address, scheme));
   } catch {
-    throw new TypeError(`Cannot connect to "${address}": it is neither a URL nor HOST:PORT`);
+    throw new TypeError(`${refusal}: it is neither a URL nor HOST:PORT`);
   }
-  if (url.username !== "" || url.search !== "" || url.hash !== "") {
+  if (url.username || url.password || url.search || url.hash) {
     throw new TypeError(
-      `Cannot connect to "${address}": give http://HOST:PORT, an optional path prefix and nothing else`,
+      `${refusal}: give http://HOST:PORT, an optional path prefix and nothing else`,
     );
   }
   return url.origin + url.pathname.replace(/\/+$/, "");

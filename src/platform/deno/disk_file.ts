@@ -4,6 +4,7 @@
 
 import * as fs from "node:fs";
 import type { DiskFile, OpenOptions } from "../ports.ts";
+import { choosePrivateMode } from "../private_files.ts";
 import { attempt, toDiskError } from "./disk_errors.ts";
 
 /** Guards a file's descriptors against use after `close`, when another file may reuse them. */
@@ -70,8 +71,9 @@ export class WritableFile extends OpenFile implements DiskFile {
   constructor(path: string, options: OpenOptions, retry: <T>(open: () => T) => T) {
     super(path);
     const { create = false, exclusive = false, truncate = false } = options;
-    const access = { read: true, write: true, mode: 0o644 };
-    const first = { ...access, create, createNew: create && exclusive, truncate };
+    const access = { read: true, write: true };
+    const mode = create ? choosePrivateMode(path) : undefined;
+    const first = { ...access, create, createNew: create && exclusive, truncate, mode };
     this.#blocking = retry(() => Deno.openSync(path, first));
     try {
       this.#background = retry(() => Deno.openSync(path, access));

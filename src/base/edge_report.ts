@@ -2,7 +2,7 @@
 
 export const EDGE_REPORT_HEADER = "pontoon-edge";
 
-/** The reasons why a proxy does not follow its cluster. */
+/** The reasons why a proxy's copy lacks something that its cluster has. */
 export const EDGE_PROBLEMS = [
   "unreachable",
   "refused",
@@ -11,8 +11,13 @@ export const EDGE_PROBLEMS = [
   "loading",
   "memory-full",
   "disk-full",
+  "behind",
+  "incomplete",
 ] as const;
 export type EdgeProblem = typeof EDGE_PROBLEMS[number];
+
+/** The nearest words that a node of 0.10.0 knows. It would take any other for "following". */
+const OLDER_WORDS: Partial<Record<EdgeProblem, string>> = { behind: "loading", incomplete: "-" };
 
 export interface EdgeReport {
   /** The proxy's `--name`. */
@@ -23,6 +28,8 @@ export interface EdgeReport {
   /** Whether a whole copy is on disk, and the disk takes its changes. */
   readonly durable: boolean;
   readonly problem?: EdgeProblem | undefined;
+  /** Number of keys in the copy. A proxy or a node of 0.10.0 omits it. */
+  readonly keys?: number | undefined;
 }
 
 /** A report as a node has received it. */
@@ -47,13 +54,23 @@ export function describeEdgeState(edge: HeardEdge): "following" | "silent" | Edg
   return edge.reportAgeMs > EDGE_SILENT_MS ? "silent" : edge.problem ?? "following";
 }
 
-export function encodeEdgeReport({ name, version, ageMs, durable, problem }: EdgeReport): string {
-  return [name, version, ageMs ?? "-", durable ? 1 : 0, problem ?? "-"].join(" ");
+export function encodeEdgeReport(report: EdgeReport): string {
+  const { name, version, ageMs, durable, problem, keys } = report;
+  const olderWord = problem && OLDER_WORDS[problem];
+  const words = [name, version, ageMs ?? "-", durable ? 1 : 0, olderWord ?? problem ?? "-"];
+  return [...words, keys ?? "-", ...olderWord ? [problem] : []].join(" ");
+}
+
+function findProblem(word: string | undefined): EdgeProblem | undefined {
+  return EDGE_PROBLEMS.find((known) => known === word);
 }
 
 /** Returns undefined if the header is malformed. Later versions may append fields. */
 export function decodeEdgeReport(header: string): EdgeReport | undefined {
-  const [name, version = "", age = "", durable, problem] = header.split(" ", 5);
+  const [name, version = "", age = "", durable, olderWord, keys = "", problem] = header.split(
+    " ",
+    7,
+  );
   if (
     ![name, version].every((word) => /^[\w.+-]{1,64}$/.test(word)) || !/^(?:-|\d{1,15})$/.test(age)
   ) {
@@ -64,6 +81,7 @@ export function decodeEdgeReport(header: string): EdgeReport | undefined {
     version,
     ageMs: age === "-" ? null : Number(age),
     durable: durable === "1",
-    problem: EDGE_PROBLEMS.find((known) => known === problem),
+    problem: findProblem(problem) ?? findProblem(olderWord),
+    keys: /^\d{1,15}$/.test(keys) ? Number(keys) : undefined,
   };
 }

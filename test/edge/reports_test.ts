@@ -1,7 +1,13 @@
 // Tests the reports that edge proxies leave at the nodes.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { describeEdgeState, type HeardEdge } from "../../src/base/edge_report.ts";
+import {
+  decodeEdgeReport,
+  describeEdgeState,
+  EDGE_PROBLEMS,
+  encodeEdgeReport,
+  type HeardEdge,
+} from "../../src/base/edge_report.ts";
 import { EDGE_REPORT_KEPT_MS, EDGE_REPORTS_MAX } from "../../src/base/limits.ts";
 import { EdgeReports } from "../../src/node/report/edge_reports.ts";
 import { resetTokens, setToken, simPolicy } from "../sim/world/tokens.ts";
@@ -24,6 +30,15 @@ Deno.test("a token that invents names displaces no other token's reports", () =>
   );
   nowMs += EDGE_REPORT_KEPT_MS + 1;
   assertEquals([reports.list(), reports.isEmpty], [[], true]);
+});
+
+Deno.test("a report keeps its problem and keys, and a node of 0.10.0 sees a lag too", () => {
+  const base = { name: "shop", version: "1.0", ageMs: 5, durable: true, keys: 12 };
+  for (const problem of [undefined, ...EDGE_PROBLEMS]) {
+    assertEquals(decodeEdgeReport(encodeEdgeReport({ ...base, problem })), { ...base, problem });
+  }
+  const olderFields = encodeEdgeReport({ ...base, problem: "behind" }).split(" ", 5).join(" ");
+  assertEquals(decodeEdgeReport(olderFields), { ...base, problem: "loading", keys: undefined });
 });
 
 shopTest("every node shows a proxy's newest report, but not to a token with prefixes", {

@@ -42,6 +42,7 @@ async function listEdges(context: Context): Promise<void> {
     durable: edge.durable ? "yes" : "no",
     version: edge.version,
     token: printable(edge.token ?? "-"),
+    keys: String(edge.keys ?? "-"),
   }));
   if (context.form() === "json") {
     for (const edge of edges) context.printJson({ ...edge });

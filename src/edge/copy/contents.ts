@@ -54,8 +54,8 @@ export class Contents {
   /** For each partition, a time up to which it has every write. A restart forgets these times. */
   readonly confirmed: Map<PartitionId, Timestamp>;
   sizeBytes: number;
-  /** Number of collections that are too large to copy. Their records have no value. */
-  uncopiedCount: number;
+  /** The collections that are too large to copy. Their records have no value. */
+  readonly uncopied: Set<Key>;
   readonly #partitionOfSlot: Uint16Array;
 
   /** Creates empty contents, or a fork of `base`. */
@@ -66,7 +66,7 @@ export class Contents {
     this.lastChange = new Map(base?.lastChange);
     this.confirmed = new Map(base?.confirmed);
     this.sizeBytes = base?.sizeBytes ?? 0;
-    this.uncopiedCount = base?.uncopiedCount ?? 0;
+    this.uncopied = new Set(base?.uncopied);
     this.#partitionOfSlot = base === undefined ? mapSlots(home) : base.#partitionOfSlot;
   }
 
@@ -96,7 +96,7 @@ export class Contents {
   #count(record: RecordView | undefined, sign: 1 | -1): void {
     if (record === undefined) return;
     this.sizeBytes += sign * measureRecord(record);
-    if (isCollectionMarker(record.value)) this.uncopiedCount += sign;
+    if (isCollectionMarker(record.value)) this.uncopied[sign > 0 ? "add" : "delete"](record.key);
   }
 }
 

@@ -34,6 +34,7 @@ export function describeCopies(copies: readonly Copy[]): CopyStatus {
     copies.reduce((total, copy) => total + (measure(copy) ?? 0), 0);
   const ready = copies.every(({ contents }) => contents !== undefined);
   const ageMs = Math.max(...copies.map(({ ageMs }) => ageMs));
+  const uncopied = sum(({ contents }) => contents?.uncopied.size);
   return {
     ready,
     following: copies.every(({ isFollowing, problem }) => isFollowing && problem === undefined),
@@ -41,8 +42,9 @@ export function describeCopies(copies: readonly Copy[]): CopyStatus {
     ageMs: ageMs === Infinity ? null : Math.ceil(ageMs),
     keys: sum(({ contents }) => contents?.records.size),
     sizeBytes: sum(({ contents }) => contents?.sizeBytes),
-    uncopied: sum(({ contents }) => contents?.uncopiedCount),
-    problem: copies.find(({ problem }) => problem !== undefined)?.problem,
+    uncopied,
+    problem: copies.find(({ problem }) => problem !== undefined)?.problem ??
+      (uncopied > 0 ? "incomplete" : undefined),
   };
 }
 

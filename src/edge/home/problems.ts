@@ -1,4 +1,4 @@
-// The reasons why a copy does not follow home, and what an operator can do about each.
+// The reasons why a copy lacks something that home has, and what an operator can do about each.
 
 import type { EdgeProblem } from "../../base/edge_report.ts";
 
@@ -13,6 +13,8 @@ export const REMEDIES: Readonly<Record<EdgeProblem, string>> = {
   loading: "wait until the load is complete",
   "memory-full": "raise --memory-max, or delete keys of the prefixes",
   "disk-full": "free space on the disk of --data, or repair it",
+  behind: "wait, widen the line, or copy prefixes that change less; upgrade any older nodes",
+  incomplete: "split the collections that the log names into parts of less than 1 MiB",
 };
 
 export class FollowError extends Error {

@@ -492,7 +492,10 @@ export interface WireEdgesResponse {
       | "other-cluster"
       | "loading"
       | "memory-full"
-      | "disk-full";
+      | "disk-full"
+      | "behind"
+      | "incomplete";
+    keys?: number;
     token?: string;
     reportAgeMs: number;
   }[];

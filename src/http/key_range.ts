@@ -73,6 +73,9 @@ export function intersectRange(
  * Returns the partitions that can hold keys with `prefix`, in ascending order. A prefix that
  * contains a complete hash tag maps to one partition.
  */
-export function partitionsOfPrefix(service: KeyLayout, prefix: string): readonly PartitionId[] {
+export function partitionsOfPrefix(
+  service: Pick<KeyLayout, "dataPartitions" | "partitionOf">,
+  prefix: string,
+): readonly PartitionId[] {
   return hashTag(prefix) === undefined ? service.dataPartitions() : [service.partitionOf(prefix)];
 }

@@ -30,6 +30,8 @@ export interface HomeMap {
 /** An event of home. Its deadline is in the proxy's wall-clock time, as is that of a record. */
 export interface Change extends WatchEvent {
   readonly partition: PartitionId;
+  /** Set if home has dropped earlier changes of the key, which the proxy therefore lacks. */
+  readonly followsGap?: true;
 }
 
 export function measureRecord({ key, value = "" }: Pick<WatchEvent, "key" | "value">): number {
@@ -53,7 +55,14 @@ export class Contents {
   readonly lastChange: Map<PartitionId, WatchPosition>;
   /** For each partition, a time up to which it has every write. A restart forgets these times. */
   readonly confirmed: Map<PartitionId, Timestamp>;
+  /**
+   * For each partition, how far its time is ahead of the clock of the deadlines. A fork shares the
+   * map until an offset changes (`clock_offsets.ts`).
+   */
+  clockOffsetsMs: ReadonlyMap<PartitionId, number>;
   sizeBytes: number;
+  /** Number of records with a deadline. */
+  expiringCount: number;
   /** The collections that are too large to copy. Their records have no value. */
   readonly uncopied: Set<Key>;
   readonly #partitionOfSlot: Uint16Array;
@@ -65,7 +74,9 @@ export class Contents {
     this.applied = new Map(base?.applied);
     this.lastChange = new Map(base?.lastChange);
     this.confirmed = new Map(base?.confirmed);
+    this.clockOffsetsMs = base?.clockOffsetsMs ?? new Map();
     this.sizeBytes = base?.sizeBytes ?? 0;
+    this.expiringCount = base?.expiringCount ?? 0;
     this.uncopied = new Set(base?.uncopied);
     this.#partitionOfSlot = base === undefined ? mapSlots(home) : base.#partitionOfSlot;
   }
@@ -96,6 +107,7 @@ export class Contents {
   #count(record: RecordView | undefined, sign: 1 | -1): void {
     if (record === undefined) return;
     this.sizeBytes += sign * measureRecord(record);
+    if (record.expiresAtMs !== undefined) this.expiringCount += sign;
     if (isCollectionMarker(record.value)) this.uncopied[sign > 0 ? "add" : "delete"](record.key);
   }
 }

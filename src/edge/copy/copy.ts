@@ -8,6 +8,7 @@ import { AgeClock } from "../../client/cache/cache_state.ts";
 import type { StaleBounds } from "../../node/service.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 import type { Key, RecordView } from "../../store/types.ts";
+import { findShifts } from "./clock_offsets.ts";
 import type { Change, Contents } from "./contents.ts";
 import type { Journal } from "./journal.ts";
 import { RecentChanges } from "./recent_changes.ts";
@@ -101,7 +102,7 @@ export class Copy {
 
   /**
    * Stores `next`, and publishes it. `changes` lead to it from the current contents, and are
-   * undefined after a load. `skipped` are the partitions that home could not read. Rejects with
+   * undefined if they are not known. `skipped` are the partitions that home could not read. Rejects with
    * `DiskError`.
    */
   async publish(
@@ -109,18 +110,25 @@ export class Copy {
     changes: readonly Change[] | undefined,
     skipped: readonly PartitionId[],
   ): Promise<void> {
-    const hasAdvanced = changes === undefined ||
+    const offsetsMs = this.contents?.clockOffsetsMs;
+    const needsRewrite = changes === undefined || next.clockOffsetsMs !== offsetsMs;
+    const hasAdvanced = needsRewrite ||
       next.applied.entries().some(([partition, index]) =>
         index !== this.contents!.applied.get(partition)
       );
     // After a failed write, only another write shows that the disk works again.
-    if (hasAdvanced || this.problem === "disk-full") await this.#journal.store(next, changes);
+    if (hasAdvanced || this.problem === "disk-full") {
+      await this.#journal.store(next, needsRewrite ? undefined : changes);
+    }
     this.contents = next;
     this.noteStall();
     for (const partition of this.#stalledSinceMs.keys()) {
       if (!skipped.includes(partition)) this.#stalledSinceMs.delete(partition);
     }
-    if (changes !== undefined) return this.history!.add(next, changes);
+    if (changes !== undefined) {
+      if (needsRewrite) this.history!.shiftDeadlines(findShifts(offsetsMs!, next.clockOffsetsMs));
+      return this.history!.add(next, changes);
+    }
     this.history?.close();
     this.history = new RecentChanges(next, this.#clock);
   }

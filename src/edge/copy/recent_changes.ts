@@ -9,6 +9,7 @@ import type { Clock } from "../../platform/ports.ts";
 import { isAfter, type WatchPosition } from "../../store/mod.ts";
 import type { WatchFilter } from "../../store/types.ts";
 import { matchesFilter } from "../../store/watch_history.ts";
+import { shiftDeadline } from "./clock_offsets.ts";
 import { type Change, type Contents, measureRecord } from "./contents.ts";
 
 /** Size of the changes that are kept before the latest batch. A watcher behind them gets 410. */
@@ -23,7 +24,9 @@ const GONE = failure(
 interface PartitionHistory {
   /** Position of the newest change that is not kept. */
   floor: WatchPosition;
-  readonly changes: Change[];
+  changes: Change[];
+  /** Position of the newest change that follows a gap, if any does. */
+  lastGap?: WatchPosition;
 }
 
 function measureBatch(batch: readonly Change[]): number {
@@ -53,11 +56,23 @@ export class RecentChanges {
     this.#contents = contents;
     if (batch.length > 0) {
       while (this.#sizeBytes > HISTORY_BYTES_MAX) this.#dropOldest();
-      for (const change of batch) this.#partitions.get(change.partition)!.changes.push(change);
+      for (const change of batch) {
+        const { partition, revision, subIndex, followsGap } = change;
+        const history = this.#partitions.get(partition)!;
+        history.changes.push(change);
+        if (followsGap) history.lastGap = { revision, subIndex };
+      }
       this.#batches.push(batch);
       this.#sizeBytes += measureBatch(batch);
     }
     for (const retry of this.#waiters) retry();
+  }
+
+  /** Moves the deadlines of the changes, because a clock was set. */
+  shiftDeadlines(shiftsMs: ReadonlyMap<PartitionId, number>): void {
+    for (const history of this.#partitions.values()) {
+      history.changes = history.changes.map((change) => shiftDeadline(change, shiftsMs));
+    }
   }
 
   /** Fails all reads from now on, because the copy was replaced. */
@@ -99,14 +114,17 @@ export class RecentChanges {
     if (history === undefined || isAfter(history.floor, after) || isAfter(after, position)) {
       return GONE;
     }
-    const { changes } = history;
+    const { changes, lastGap } = history;
+    const first = changes.findLastIndex((change) => !isAfter(change, after)) + 1;
+    // A gap lies anywhere before its change, so the cursor must not pass even an earlier event.
+    const hasGap = lastGap !== undefined && isAfter(lastGap, after) &&
+      changes.some(({ key, followsGap }, i) =>
+        i >= first && followsGap && matchesFilter(filter, key)
+      );
+    if (hasGap) return GONE;
     const events: Change[] = [];
     let sizeBytes = 0;
-    for (
-      let i = changes.findLastIndex((change) => !isAfter(change, after)) + 1;
-      i < changes.length;
-      i++
-    ) {
+    for (let i = first; i < changes.length; i++) {
       if (!matchesFilter(filter, changes[i].key)) continue;
       events.push(changes[i]);
       sizeBytes += measureRecord(changes[i]);

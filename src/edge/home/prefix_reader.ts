@@ -13,8 +13,10 @@ import { clusterIdSuffix, stripClusterIdSuffix } from "../../http/cluster_id_suf
 import { watchCursor } from "../../http/cursor_codec.ts";
 import { positionsAt } from "../../http/scan/scan_request.ts";
 import { isJson } from "../../http/value_format.ts";
-import { COLLECTION_MARKER, type StoredValue } from "../../store/mod.ts";
+import { type ExactPoll, formatExactPoll } from "../../http/watch/exact_poll.ts";
+import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
+import type { ClockReading } from "../copy/clock_offsets.ts";
 import type { Change, HomeMap } from "../copy/contents.ts";
 import type { OwnRequest, UpstreamPool } from "./upstream_pool.ts";
 import { decodeRejection, FollowError, OutrunError } from "./problems.ts";
@@ -32,23 +34,32 @@ export interface Page {
   readonly records: readonly RecordView[];
   /** Cursor of the next page, or undefined after the last. */
   readonly cursor: string | undefined;
+  readonly receivedAt: Timestamp;
 }
 
-export interface PollRequest extends Pick<OwnRequest, "waitMs" | "onHead" | "signal"> {
+export interface PollRequest extends ExactPoll, Pick<OwnRequest, "waitMs" | "onHead" | "signal"> {
   /** The applied indexes to continue from. Without any, the poll only returns the current ones. */
   readonly after: ReadonlyMap<PartitionId, number>;
-  /** Whether the poll need only show whether there is a change. */
-  readonly isPeek?: boolean;
 }
 
-export interface Poll {
-  readonly changes: readonly Change[];
+export interface Poll extends ClockReading {
   /** The index that each partition has reached, unless home could not read the partition. */
   readonly reached: ReadonlyMap<PartitionId, number>;
   /** The partitions with further changes, which did not fit. */
   readonly partial: ReadonlySet<PartitionId>;
   /** Time up to which the other partitions now have every write. */
   readonly since: Timestamp;
+  readonly receivedAt: Timestamp;
+  /** Length of the response, and the time that it took beside home's wait. */
+  readonly length: number;
+  readonly durationMs: number;
+  /** Set if home has sent only the latest states. A node of 0.10.0 sends every version. */
+  readonly latest: {
+    /** The index up to which each partial partition must be read before it is exact. */
+    readonly ends: ReadonlyMap<PartitionId, number>;
+    readonly droppedKeys: readonly Key[];
+    readonly droppedBytes: number;
+  } | undefined;
 }
 
 /** A record or an event in JSON. */
@@ -66,6 +77,10 @@ interface ItemDocument extends Pick<Change, "partition" | "revision" | "subIndex
 /** Returns the UTF-8 bytes of a text. The result is a new string, which retains no response. */
 function toLatin1(text: string): string {
   return latin1FromBytes(utf8Bytes(text));
+}
+
+function decodeKey({ key, key64 }: Pick<ItemDocument, "key" | "key64">): Key {
+  return key === undefined ? decodeBase64Url(key64!)! : toLatin1(key);
 }
 
 function decodeValue(
@@ -102,15 +117,36 @@ export class PrefixReader {
   }
 
   /** Reads a page linearizably. */
-  async readPage(
+  readPage(
     pool: UpstreamPool,
     home: HomeMap,
     cursor: string | undefined,
     signal: AbortSignal,
   ): Promise<Page> {
     const from = cursor === undefined ? "" : `&cursor=${cursor}`;
+    return this.#scan(pool, home, `${this.#selector}&limit=${SCAN_LIMIT_MAX}${from}`, signal);
+  }
+
+  /** Returns whether a key is now a collection that is too large to copy. */
+  async isTooLarge(
+    pool: UpstreamPool,
+    home: HomeMap,
+    key: Key,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const query = `prefix64=${encodeBase64Url(key)}&limit=1`;
+    const { records: [first] } = await this.#scan(pool, home, query, signal);
+    return first?.key === key && isCollectionMarker(first.value);
+  }
+
+  async #scan(
+    pool: UpstreamPool,
+    home: HomeMap,
+    query: string,
+    signal: AbortSignal,
+  ): Promise<Page> {
     const text = await this.#get(pool, {
-      target: `/keys?${this.#selector}&limit=${SCAN_LIMIT_MAX}${from}`,
+      target: `/keys?${query}`,
       headers: { accept: `application/json;max-bytes=${this.#transferBytes}` },
       signal,
     });
@@ -122,46 +158,78 @@ export class PrefixReader {
       const source = text.slice(start, end);
       return this.#decodeRecord(source, JSON.parse(source));
     });
-    return { records, cursor: parseField("cursor") ?? undefined };
+    return {
+      records,
+      cursor: parseField("cursor") ?? undefined,
+      receivedAt: this.#deps.ages.now(),
+    };
   }
 
   /** Polls for changes, and reports the proxy's state with the request. */
   async poll(
     pool: UpstreamPool,
     home: HomeMap,
-    { after, isPeek, waitMs = 0, ...rest }: PollRequest,
+    request: PollRequest,
   ): Promise<Poll> {
+    const { after, waitMs = 0, signal } = request;
+    const { ages } = this.#deps;
     const cursor = after.size === 0
       ? ""
       : `&after=${watchCursor(positionsAt(after))}.${clusterIdSuffix(home)}`;
-    const sent = this.#deps.ages.now();
+    const sent = ages.now();
+    let head = sent;
     // A node that is too old rejects `wait`.
     const text = await this.#get(pool, {
-      target: `/watch?${this.#selector}&until=now&wait=${waitMs / 1000}${
-        isPeek ? "&keysOnly" : ""
-      }${cursor}`,
+      target: `/watch?${this.#selector}&until=now&wait=${waitMs / 1000}${cursor}`,
       headers: {
-        accept: `text/event-stream;exact=true;max-bytes=${isPeek ? 1 : this.#transferBytes}`,
+        accept: `text/event-stream;${formatExactPoll(request)};max-bytes=${this.#transferBytes}`,
         [EDGE_REPORT_HEADER]: encodeEdgeReport(this.#deps.report()),
       },
       waitMs,
-      ...rest,
+      signal,
+      onHead: () => (head = ages.now(), request.onHead?.()),
     });
+    const receivedAt = ages.now();
     const events = new EventParser().push(text);
     const end = events.pop();
     if (end?.event === "error") throw decodeRejection(200, end.data);
     if (end?.event !== "end") throw new FollowError("unreachable", "a poll has ended early");
     checkCluster(end.id!, home);
-    const { applied, partial, waitedMs } = JSON.parse(end.data);
+    const { applied, partial, waitedMs, ends, droppedBytes, timeMs, otherTimesMs } = JSON.parse(
+      end.data,
+    );
     if (waitedMs === undefined) {
       throw new FollowError("too-old", "the cluster sends no exact changes");
     }
     const laterMs = WAIT_SHARE * waitedMs;
+    const since = { monotonicMs: sent.monotonicMs + laterMs, wallMs: sent.wallMs + laterMs };
+    // The wall clock may have been set during the request.
+    const toWallMs = (at: Timestamp) =>
+      receivedAt.wallMs - (receivedAt.monotonicMs - at.monotonicMs);
+    const reached = new Map([...toIndexes(applied), ...toIndexes(partial)]);
+    const { changes = [], dropped = [] } = Object.groupBy(
+      events,
+      ({ event }) => event === "dropped" ? "dropped" : "changes",
+    );
     return {
-      changes: events.map(({ event, data }) => this.#decodeChange(event, data)),
-      reached: new Map([...toIndexes(applied), ...toIndexes(partial)]),
+      changes: changes.map(({ event, data }) => this.#decodeChange(event, data)),
+      reached,
       partial: new Set(toIndexes(partial).map(([partition]) => partition)),
-      since: { monotonicMs: sent.monotonicMs + laterMs, wallMs: sent.wallMs + laterMs },
+      since,
+      receivedAt,
+      length: text.length,
+      durationMs: receivedAt.monotonicMs - since.monotonicMs,
+      latest: droppedBytes === undefined ? undefined : {
+        ends: new Map(toIndexes(ends)),
+        droppedKeys: dropped.map(({ data }) => decodeKey(JSON.parse(data))),
+        droppedBytes,
+      },
+      timesMs: new Map(
+        timeMs === undefined
+          ? []
+          : reached.keys().map((one) => [one, otherTimesMs?.[one] ?? timeMs]),
+      ),
+      readBetweenMs: [toWallMs(since), toWallMs(head)],
     };
   }
 
@@ -188,10 +256,10 @@ export class PrefixReader {
   }
 
   #decodeRecord(text: string, document: ItemDocument): RecordView {
-    const { key, key64, contentType = "", revision, createRevision = 0, ttlMs } = document;
+    const { contentType = "", revision, createRevision = 0, ttlMs } = document;
     if (contentType !== this.#contentType) this.#contentType = contentType;
     return {
-      key: key === undefined ? decodeBase64Url(key64!)! : toLatin1(key),
+      key: decodeKey(document),
       value: decodeValue(text, document),
       contentType: this.#contentType,
       revision,

@@ -9,6 +9,11 @@ const VERSION_OF_VIEW_FLAGS = 14;
 const REGEXP_FLAGS = "gimyuslvd";
 /** Maximum nesting depth, which bounds the recursion. */
 const DEPTH_MAX = 100;
+/**
+ * Length at which a formatted value is cut off. References to shared parts let a few bytes stand
+ * for any length. Without them, Deno KV's largest value of 64 KiB stays below this limit.
+ */
+export const FORMATTED_LENGTH_MAX = 1_000_000;
 
 /** Error for malformed input or an unsupported type. */
 export class V8ValueError extends Error {}
@@ -64,7 +69,7 @@ class Reader {
 
   #take(length: number): Uint8Array<ArrayBuffer> {
     if (length > this.#bytes.length - this.#at) throw new V8ValueError("unexpected end of input");
-    return this.#bytes.slice(this.#at, this.#at += length);
+    return new Uint8Array(this.#bytes.subarray(this.#at, this.#at += length));
   }
 
   #double(): number {
@@ -74,15 +79,19 @@ class Reader {
 
   #bigint(): bigint {
     const head = this.#varint();
-    let value = 0n;
-    for (const byte of this.#take(head >>> 1).reverse()) value = value << 8n | BigInt(byte);
+    const value = BigInt(`0x0${formatHex(this.#take(head >>> 1).reverse())}`);
     return head & 1 ? -value : value;
   }
 
   #text(tag: string): string | undefined {
-    if (tag === '"') return new TextDecoder("latin1").decode(this.#take(this.#varint()));
-    if (tag === "S") return new TextDecoder().decode(this.#take(this.#varint()));
-    return tag === "c" ? new TextDecoder("utf-16le").decode(this.#take(this.#varint())) : undefined;
+    if (tag === '"') return joinCodeUnits(this.#take(this.#varint()));
+    if (tag === "c") {
+      const bytes = this.#take(this.#varint());
+      if (bytes.length % 2 === 1) throw new V8ValueError("UTF-16 string has an odd size");
+      return joinCodeUnits(new Uint16Array(bytes.buffer));
+    }
+    if (tag !== "S") return undefined;
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.#take(this.#varint()));
   }
 
   #value(tag = this.#tag()): unknown {
@@ -158,8 +167,13 @@ class Reader {
   #members<T extends object>(object: T, end: string, counts: number): T {
     for (let tag = this.#tag(); tag !== end; tag = this.#tag()) {
       const name = this.#value(tag);
+      // Converting an object to a name would visit its shared parts once per path.
+      const isName = typeof name === "string" || typeof name === "number";
+      if (!isName || name === "length" && Array.isArray(object)) {
+        throw new V8ValueError("invalid property name");
+      }
       // Define the property instead of assigning it, so that `__proto__` is an ordinary name.
-      Object.defineProperty(object, String(name), {
+      Object.defineProperty(object, name, {
         value: this.#value(),
         enumerable: true,
         configurable: true,
@@ -207,29 +221,68 @@ class Reader {
   }
 }
 
-/** Formats a value on one line, in JavaScript-like syntax. */
-export function formatValue(value: unknown, depth = 0): string {
-  if (depth > DEPTH_MAX) return "…";
-  const inner = (part: unknown) => formatValue(part, depth + 1);
+/** `TextDecoder` would take Latin-1 for Windows-1252, and replace UTF-16's lone surrogates. */
+function joinCodeUnits(units: Iterable<number>): string {
+  return Array.from(units, (unit) => String.fromCharCode(unit)).join("");
+}
+
+function formatHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Formats a value that contains no other values. Returns undefined for any other value. */
+function formatScalar(value: unknown): string | undefined {
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "string") return JSON.stringify(value);
   if (typeof value === "number") return Object.is(value, -0) ? "-0" : String(value);
-  if (typeof value !== "object" || value === null) return String(value);
+  if (typeof value !== "object" || value === null || value instanceof RegExp) return String(value);
   if (value instanceof Date) {
     return Number.isNaN(value.getTime()) ? "Invalid Date" : `Date(${value.toISOString()})`;
   }
-  if (value instanceof Uint8Array) {
-    const hex = Array.from(value.subarray(0, 64), (byte) => byte.toString(16).padStart(2, "0"));
-    return `bytes(${hex.join("")}${value.length > 64 ? "…" : ""})`;
-  }
-  if (value instanceof RegExp) return String(value);
-  if (value instanceof Map) {
-    return `Map{${[...value].map(([key, of]) => `${inner(key)} => ${inner(of)}`).join(", ")}}`;
-  }
-  if (value instanceof Set) return `Set{${[...value].map(inner).join(", ")}}`;
-  if (Array.isArray(value)) return `[${Array.from(value, inner).join(",")}]`;
-  const members = Object.entries(value).map(([name, of]) => `${JSON.stringify(name)}:${inner(of)}`);
-  return `{${members.join(",")}}`;
+  if (!(value instanceof Uint8Array)) return undefined;
+  return `bytes(${formatHex(value.subarray(0, 64))}${value.length > 64 ? "…" : ""})`;
+}
+
+/**
+ * Formats a value on one line, in JavaScript-like syntax. A circular reference becomes "…", and so
+ * does everything beyond `FORMATTED_LENGTH_MAX`. Each step adds text, so that bounds the work too.
+ */
+export function formatValue(root: unknown): string {
+  let text = "";
+  const ancestors = new Set<unknown>();
+  const appendAll = <T>(
+    [open, separator, close]: readonly [string, string, string],
+    items: Iterable<T>,
+    appendItem: (item: T) => void,
+  ) => {
+    text += open;
+    let isFirst = true;
+    for (const item of items) {
+      if (text.length > FORMATTED_LENGTH_MAX) return;
+      if (!isFirst) text += separator;
+      isFirst = false;
+      appendItem(item);
+    }
+    text += close;
+  };
+  const appendPair = (sign: string) => ([key, value]: readonly [unknown, unknown]) => {
+    append(key);
+    text += sign;
+    append(value);
+  };
+  const append = (value: unknown): void => {
+    if (text.length > FORMATTED_LENGTH_MAX) return;
+    const leaf = ancestors.has(value) || ancestors.size > DEPTH_MAX ? "…" : formatScalar(value);
+    if (leaf !== undefined) return void (text += leaf);
+    ancestors.add(value);
+    if (value instanceof Map) appendAll(["Map{", ", ", "}"], value, appendPair(" => "));
+    else if (value instanceof Set) appendAll(["Set{", ", ", "}"], value, append);
+    else if (Array.isArray(value)) appendAll(["[", ",", "]"], value, append);
+    else appendAll(["{", ",", "}"], Object.entries(value as object), appendPair(":"));
+    ancestors.delete(value);
+  };
+  append(root);
+  return text.length > FORMATTED_LENGTH_MAX ? `${text.slice(0, FORMATTED_LENGTH_MAX)}…` : text;
 }
 
 /**

@@ -8,6 +8,7 @@ import { decodeKeyParts, parseDenoKvKey } from "../../src/deno_kv_data/key_parts
 import {
   deserializeV8,
   formatDenoKvValue,
+  FORMATTED_LENGTH_MAX,
   formatValue,
   V8ValueError,
 } from "../../src/deno_kv_data/v8_value.ts";
@@ -78,6 +79,47 @@ Deno.test("a circular object is decoded, and invalid bytes are rejected", async 
     }),
     parameters,
   );
+});
+
+const format = (value) =>
+  formatDenoKvValue("application/vnd.deno.kv.v8", new Uint8Array(serialize(value)));
+
+Deno.test("a shared part is shown each time, and a circular reference is not followed", () => {
+  const address = { city: "Bern" };
+  assertEquals(format([address, address]), '[{"city":"Bern"},{"city":"Bern"}]');
+  const parent = { children: [] };
+  parent.children.push({ parent }, new Map([[parent, new Set([parent])]]));
+  assertEquals(format(parent), '{"children":[{"parent":…},Map{… => Set{…}}]}');
+});
+
+Deno.test("a small value that stands for a huge text is cut off, and the largest plain one is not", () => {
+  const double = (wrap) => Array.from({ length: 60 }).reduce((part) => wrap(part), {});
+  const sparse = [];
+  sparse[2 ** 32 - 2] = 1;
+  const values = [
+    double((part) => [part, part]),
+    double((part) => ({ left: part, right: part })),
+    double((part) => new Map([[part, part]])),
+    sparse,
+  ];
+  for (const value of values) {
+    assertEquals(format(value).slice(FORMATTED_LENGTH_MAX), "…");
+  }
+  const plain = new Array(65_536).fill(undefined);
+  assertEquals(format(plain), `[${plain.map(String)}]`);
+});
+
+Deno.test("an object or an array's length is rejected as a property name", () => {
+  const decode = (text) => deserializeV8(Uint8Array.from(text, (unit) => unit.charCodeAt(0)));
+  assertThrows(() => decode("\xff\x0foA\0$\0\0T{\x01"), V8ValueError);
+  assertThrows(() => decode('\xff\x0fA\0"\x06lengthT$\x01\0'), V8ValueError);
+});
+
+Deno.test("strings are decoded code unit for code unit", () => {
+  const latin1 = String.fromCharCode(...Array(256).keys());
+  for (const text of [latin1, "\ufeff€", "\ud83d alone"]) {
+    assertEquals(deserializeV8(serialize(text)), text);
+  }
 });
 
 Deno.test("keys in the encoding of Deno's client are decoded", () => {

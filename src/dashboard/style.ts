@@ -34,7 +34,7 @@ a { color: var(--accent); text-decoration: none; } a:hover { text-decoration: un
 
 button, input, select, textarea { font: inherit; color: inherit; }
 button { border: 1px solid var(--line); background: var(--panel); border-radius: 7px; padding: 3px 11px; cursor: pointer; }
-button:hover:not(:disabled) { border-color: var(--faint); } button:disabled { opacity: .45; cursor: default; }
+button:hover:not(:disabled) { border-color: var(--faint); } button:disabled, button[aria-disabled=true] { opacity: .45; cursor: default; }
 button.primary { background: var(--accent); border-color: var(--accent); color: var(--on-leader); font-weight: 560; }
 button.danger { background: var(--bad); border-color: var(--bad); color: var(--panel); font-weight: 560; }
 button.danger-text { color: var(--bad); }
@@ -42,12 +42,13 @@ button.quiet { border-color: transparent; background: none; padding: 2px 8px; co
 button.link { border: 0; background: none; padding: 0; font-weight: 600; border-radius: 3px; } button.link:hover { text-decoration: underline; }
 button[aria-pressed=true] { border-color: var(--accent); color: var(--accent); }
 input, select, textarea { background: var(--panel); border: 1px solid var(--line); border-radius: 7px; padding: 5px 9px; width: 100%; }
-:focus-visible { outline: 2px solid var(--accent); outline-offset: 2px; }
+:focus-visible { outline: 2px solid var(--accent); outline-offset: 2px; } section:focus-visible, dialog:focus-visible { outline: 0; }
 
 .top { display: flex; align-items: center; gap: 10px; min-height: 34px; }
 .top svg { color: var(--accent); } .brand { font-size: 15px; letter-spacing: -.01em; }
 .identity { display: flex; gap: 0; color: var(--dim); font-size: 12.5px; white-space: nowrap; overflow: hidden; }
 .identity span + span::before { content: "·"; margin: 0 7px; color: var(--faint); }
+.signed-in { display: flex; gap: 8px; align-items: center; min-width: 0; color: var(--dim); font-size: 12.5px; white-space: nowrap; } .signed-in span { overflow: hidden; text-overflow: ellipsis; }
 .top nav { margin-left: auto; display: flex; gap: 2px; }
 .top nav a { color: var(--dim); padding: 3px 11px; border-radius: 7px; } .top nav a:hover { text-decoration: none; color: var(--text); }
 .top nav a[aria-current=page] { color: var(--text); background: var(--track); font-weight: 560; }
@@ -180,10 +181,10 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
 .key-list .columns { padding: 7px 13px 0; color: var(--dim); font-size: 12px; } .key-list .columns, .key-list ul { scrollbar-gutter: stable; overflow-y: auto; }
 .key-list li button { width: 100%; border: 0; background: none; text-align: left; padding: 5px 8px; align-items: baseline; border-radius: 7px; transition: background-color .6s; }
 .key-list li button:hover { background: var(--track); } .key-list li button[aria-current=true] { background: var(--accent-soft); }
-.key-list li button.fresh { background: color-mix(in srgb, var(--good) 22%, transparent); transition: none; } .key-list .key, .key-list .type { overflow: hidden; text-overflow: ellipsis; white-space: nowrap; }
+.key-list li button.fresh { background: color-mix(in srgb, var(--good) 22%, transparent); transition: none; } .key-list .key, .key-list .type { overflow: hidden; text-overflow: ellipsis; white-space: pre; }
 .key-list .type, .key-list .num { color: var(--dim); font-size: 12px; } .key-list .num { text-align: right; white-space: nowrap; } .key-list .ttl { color: var(--amber); }
-.empty { color: var(--dim); padding: 14px 10px; } .key-view { padding: 6px; } .viewer { padding: 12px 14px; } .viewer h3.key { font-size: 15px; font-weight: 600; overflow-wrap: anywhere; margin-bottom: 12px; }
-.viewer header input { margin-bottom: 12px; } .value { margin: 0 0 14px; padding: 12px 14px; background: var(--track); border-radius: 9px; overflow: auto; max-height: 56vh; white-space: pre-wrap; overflow-wrap: anywhere; }
+.empty { color: var(--dim); padding: 14px 10px; } .key-view { padding: 6px; } .viewer { padding: 12px 14px; } .viewer h3.key { font-size: 15px; font-weight: 600; overflow-wrap: anywhere; white-space: pre-wrap; margin-bottom: 12px; }
+.viewer { scroll-margin: 18px; } .editor { scroll-margin: 30px; } .beyond button { white-space: pre-wrap; overflow-wrap: anywhere; } .editor input.key, .viewer p.failure, .viewer p.notice { margin-bottom: 12px; } .value { margin: 0 0 14px; padding: 12px 14px; background: var(--track); border-radius: 9px; overflow: auto; max-height: 56vh; white-space: pre-wrap; overflow-wrap: anywhere; }
 .value.items { margin-top: 6px; padding-top: 6px; } .items th { color: var(--dim); font-size: 12px; font-weight: 450; } .items th, .items td { text-align: left; vertical-align: top; padding: 4px 14px 4px 0; }
 .items td { border-top: 1px solid var(--line); font: 12.5px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; min-width: 8ch; }
 .value.hex { white-space: pre; overflow-wrap: normal; } textarea { min-height: 220px; max-height: 60vh; field-sizing: content; resize: vertical; font-family: ui-monospace, "DejaVu Sans Mono", monospace; font-size: 12.5px; display: block; }
@@ -203,6 +204,7 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
   .members td:not([data-name=State])::before { content: attr(data-name) " "; color: var(--dim); font-size: 12px; } .members td[data-name=State] { text-align: right !important; }
 }
 @media (max-width: 560px) {
+  .top { flex-wrap: wrap; row-gap: 4px; } .signed-in { width: 100%; justify-content: flex-end; }
   .top nav a { padding: 3px 8px; } .identity { display: none; } .map th:first-child { width: 46px; padding-left: 10px; } .map th, .map td, .map td:last-child, .map th:last-child { padding-inline: 1.5px; } .map tbody th, .map tbody td { padding-block: 1.5px; } .map { margin-right: 8px; width: calc(100% - 8px); } .map .cell { height: 30px; }
   .map .cell span { display: none; } .map .leader::after { content: "●"; font-size: 10px; } .map tfoot tr:not(:last-child) { display: none; } .map tfoot th { visibility: hidden; }
   .timeline li { grid-template-columns: 58px 8px 1fr; gap: 8px; } .timeline small { display: none; }

@@ -180,6 +180,8 @@ export interface DashboardView {
   readonly clusterId: string;
   readonly version: string;
   readonly epoch: number;
+  /** Name of the reader's token, if the cluster requires one. */
+  readonly tokenName?: string | undefined;
   /** Target replication factor of data partitions. */
   readonly copies?: number;
   /** The reason why the serving node is not ready, if it is not. */

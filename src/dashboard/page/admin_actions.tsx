@@ -9,6 +9,7 @@ import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
 import { counted } from "../format.ts";
 import { errorText, post } from "./client.ts";
+import { useAutofocus } from "./ui.tsx";
 
 /** An admin action and the request that performs it. */
 export interface AdminAction {
@@ -116,7 +117,9 @@ export function Confirm(props: { verb: AdminAction; onBack: () => void; onDone: 
   const { verb } = props;
   const [busy, setBusy] = useState(false);
   const [failure, setFailure] = useState("");
+  const ref = useAutofocus<HTMLDivElement>();
   const run = async () => {
+    if (busy) return;
     setBusy(true);
     setFailure("");
     try {
@@ -128,7 +131,7 @@ export function Confirm(props: { verb: AdminAction; onBack: () => void; onDone: 
     }
   };
   return (
-    <div class="confirm">
+    <div class="confirm" ref={ref}>
       <p>{verb.meaning}</p>
       {failure === "" ? null : <p class="failure" role="alert">Error: {failure}</p>}
       <div class="actions">
@@ -137,7 +140,8 @@ export function Confirm(props: { verb: AdminAction; onBack: () => void; onDone: 
           type="button"
           class={verb.danger ? "danger" : "primary"}
           onClick={run}
-          disabled={busy}
+          aria-disabled={String(busy)}
+          onKeyDown={(event: KeyboardEvent) => event.repeat && event.preventDefault()}
           autofocus
         >
           {busy ? "Sending…" : verb.confirm}

@@ -1,8 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Root component of the dashboard: the header, the Cluster and Keys tabs, keyboard shortcuts, the
-// colour theme and the token prompt.
+// Root component of the dashboard: the header, the Cluster and Keys tabs, keyboard shortcuts and
+// the colour theme.
 
 import { useEffect, useState } from "hono/jsx/dom";
 import { dataPartitions, isUnreachable } from "../finding.ts";
@@ -11,7 +11,7 @@ import type { DashboardView } from "../view.ts";
 import { short } from "../format.ts";
 import { Caches } from "./caches.tsx";
 import { Charts } from "./charts.tsx";
-import { storedToken, storeToken, toNodeUrl } from "./client.ts";
+import { toNodeUrl } from "./client.ts";
 import { Edges } from "./edges.tsx";
 import { HealthBanner } from "./health_banner.tsx";
 import { Keys } from "./keys.tsx";
@@ -20,10 +20,12 @@ import type { Live } from "./live.ts";
 import { Members } from "./members.tsx";
 import { Moves } from "./moves.tsx";
 import { PartitionMap } from "./partition_map.tsx";
+import { SignOut, TokenForm } from "./sign_in.tsx";
 import { SlotStrips } from "./slot_strips.tsx";
 import { Tiering } from "./tiering.tsx";
 import { Timeline } from "./timeline.tsx";
 import { Dialog, useLive } from "./ui.tsx";
+import { hasUnsavedEdit } from "./unsaved_edit.ts";
 
 type Tab = "cluster" | "keys";
 const COLOURS = ["auto", "light", "dark"] as const;
@@ -85,7 +87,8 @@ export function App({ live }: { live: Live }) {
   const [tab, setTab] = useState<Tab>(tabOf(location.hash));
   const [help, setHelp] = useState(false);
   const [colours, setColours] = useState<Colours>(storedColours());
-  const { view, connection } = live;
+  const { view } = live;
+  const isRefused = live.connection === "refused";
   useEffect(() => applyColours(colours), [colours]);
   useEffect(() => {
     const onHash = () => setTab(tabOf(location.hash));
@@ -97,7 +100,7 @@ export function App({ live }: { live: Live }) {
       const { target } = event;
       const isTyping = target instanceof HTMLElement && target.matches("input, textarea, select");
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-      if (document.querySelector("dialog[open]") !== null) return;
+      if (document.querySelector("dialog[open], form") !== null) return;
       if (typing.take(event)) return event.preventDefault();
       if (event.key === "1") location.hash = "";
       else if (event.key === "2") showKeys();
@@ -151,9 +154,12 @@ export function App({ live }: { live: Live }) {
         >
           ?
         </button>
+        <SignOut live={live} />
       </header>
-      {connection === "refused" ? <TokenForm live={live} /> : (
-        <main>
+      {isRefused ? <TokenForm live={live} /> : null}
+      {/* An edit outlasts the replacement of a token that was revoked. */}
+      {isRefused && !hasUnsavedEdit() ? null : (
+        <main hidden={isRefused}>
           <HealthBanner live={live} compact={tab !== "cluster"} />
           {view === undefined
             ? null
@@ -259,45 +265,6 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
   );
 }
 
-function TokenForm({ live }: { live: Live }) {
-  const [token, setToken] = useState("");
-  const had = storedToken() !== "";
-  return (
-    <main>
-      <form
-        class="card token"
-        onSubmit={(event: Event) => {
-          event.preventDefault();
-          storeToken(token.trim());
-          live.connection = "connecting";
-          live.restart();
-        }}
-      >
-        <h2>This cluster requires a token</h2>
-        <p class="dim">
-          Viewing needs the read role, editing keys needs write, and cluster operations need admin.
-          The token is stored only in this tab, until it is closed.
-        </p>
-        {had ? <p class="failure" role="alert">{live.reason}</p> : null}
-        <label>
-          Token
-          <input
-            id="token"
-            type="password"
-            autocomplete="off"
-            autofocus
-            value={token}
-            onInput={(event: Event) => setToken((event.target as HTMLInputElement).value)}
-          />
-        </label>
-        <div class="actions">
-          <button type="submit" class="primary" disabled={token.trim() === ""}>Continue</button>
-        </div>
-      </form>
-    </main>
-  );
-}
-
 function Help({ onClose }: { onClose: () => void }) {
   const keys: readonly (readonly [string, string])[] = [
     ["1", "show the cluster"],
@@ -305,6 +272,7 @@ function Help({ onClose }: { onClose: () => void }) {
     ["/", "search keys by prefix"],
     ["← → ↑ ↓", "navigate the partition map or the key list"],
     ["Enter", "open the selected item"],
+    ["Ctrl+Enter", "save the value that is being edited"],
     ["Esc", "close"],
   ];
   return (

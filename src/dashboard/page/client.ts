@@ -4,6 +4,11 @@
 
 import { EventParser, type ServerEvent } from "../../client/watches/sse.ts";
 
+/** Time without progress after which a request fails. It exceeds the node's own timeouts. */
+const SILENCE_MS_MAX = 12_000;
+/** Slowest upload that is waited for, because `fetch` does not report an upload's progress. */
+const UPLOAD_BYTES_PER_MS_MIN = 10;
+
 /** Returns the path under which a proxy serves the node, without a final slash. */
 function findPathPrefix(): string {
   const path = location.pathname.replace(/\/+$/, "");
@@ -41,6 +46,11 @@ export class ApiError extends Error {
     this.code = String(members.code ?? "");
     this.members = members;
   }
+
+  /** Whether a write may have been applied. A proxy's 5xx says nothing about that. */
+  get isOutcomeUnknown(): boolean {
+    return (this.status === 0 || this.status >= 500) && this.members.outcome !== "none";
+  }
 }
 
 /** Returns the message of any thrown value. */
@@ -49,9 +59,16 @@ export function errorText(error: unknown): string {
 }
 
 /** Sends a request with the stored token. Rejects with `ApiError` unless the status is 2xx. */
-export async function call(path: string, init: RequestInit = {}): Promise<Response> {
+async function send(path: string, init: RequestInit): Promise<Response> {
   const headers = new Headers(init.headers);
   const token = storedToken();
+  // A header cannot carry every character, so the node would never get to reject such a token.
+  const [invalid] = /[^!-~]/u.exec(token) ?? [];
+  if (invalid !== undefined) {
+    const code = invalid.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0");
+    const detail = `The token is not valid: no token has the character ${invalid} (U+${code})`;
+    throw new ApiError(401, { detail });
+  }
   if (token !== "") headers.set("authorization", `Bearer ${token}`);
   let response: Response;
   try {
@@ -70,8 +87,37 @@ export async function call(path: string, init: RequestInit = {}): Promise<Respon
   throw new ApiError(response.status, members);
 }
 
-export async function callJson<T>(path: string, init?: RequestInit): Promise<T> {
-  return await (await call(path, init)).json() as T;
+/** Like `send`, but reads the whole response, and gives up on a node that has fallen silent. */
+export async function call(
+  path: string,
+  init: RequestInit & { body?: string } = {},
+): Promise<{ headers: Headers; text: string }> {
+  const silence = new AbortController();
+  const giveUpAfter = (delayMs: number) => setTimeout(() => silence.abort(), delayMs);
+  let timer = giveUpAfter(SILENCE_MS_MAX + (init.body?.length ?? 0) / UPLOAD_BYTES_PER_MS_MIN);
+  try {
+    const signal = AbortSignal.any([silence.signal, ...init.signal ? [init.signal] : []]);
+    const { headers, body } = await send(path, { ...init, signal });
+    const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+    for (let text = "";;) {
+      clearTimeout(timer);
+      timer = giveUpAfter(SILENCE_MS_MAX);
+      const chunk = await reader?.read();
+      if (chunk?.value === undefined) return { headers, text };
+      text += chunk.value;
+    }
+  } catch (error) {
+    if (error instanceof ApiError || init.signal?.aborted) throw error;
+    throw new ApiError(0, {
+      detail: silence.signal.aborted ? "The node does not respond" : "The response was cut off",
+    });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export async function callJson<T>(path: string, init?: Parameters<typeof call>[1]): Promise<T> {
+  return JSON.parse((await call(path, init)).text);
 }
 
 /** Posts a JSON body for an admin operation. */
@@ -102,7 +148,7 @@ export async function waitUntilVisible(signal: AbortSignal): Promise<void> {
  */
 export async function* events(path: string, signal: AbortSignal): AsyncGenerator<ServerEvent> {
   await waitUntilVisible(signal);
-  const response = await call(path, { signal, headers: { accept: "text/event-stream" } });
+  const response = await send(path, { signal, headers: { accept: "text/event-stream" } });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   const hide = () => document.hidden && reader.cancel().catch(() => {});
   document.addEventListener("visibilitychange", hide, { signal });

@@ -1,17 +1,15 @@
 /// <reference lib="dom" />
 // Model for the key browser: one page of a prefix scan and a total count. It polls for the names of
 // the keys that have changed, and scans the page again if any belongs on it. New keys that belong on
-// other pages are only counted. A streamed watch would send every value, at the writers' pace.
+// other pages are only counted. A failed request is repeated.
 
 import { type KeyFields, latin1OfMembers } from "../../client/encoding/key.ts";
-import { EventParser } from "../../client/watches/sse.ts";
-import { ApiError, call, callJson, errorText, waitUntilVisible } from "./client.ts";
-import { pause, REFRESH_MS } from "./pacing.ts";
-import { type KeyRecord, sameKey } from "./values.ts";
+import { type KeyChange, type Poll, pollChanges } from "./change_poll.ts";
+import { callJson, errorText, waitUntilVisible } from "./client.ts";
+import { isRecent, pause, REFRESH_MS } from "./pacing.ts";
+import { findTtlLeftMs, type KeyRecord, sameKey, type SeenRecord } from "./values.ts";
 
 const PAGE_KEYS = 50;
-/** Size of a poll's response, about 2,000 changes. The list skips any further ones. */
-const POLL_BYTES_MAX = 200_000;
 /** Pause between two counts, as a multiple of the duration of one. A count visits every key. */
 const RECOUNT_DURATIONS = 50;
 /** How long a changed row stays highlighted. */
@@ -21,6 +19,8 @@ interface KeysResponse {
   readonly keys: readonly KeyRecord[];
   readonly cursor: string | null;
   readonly watchCursor: string;
+  /** Applied index of each partition that can have keys with the prefix. */
+  readonly applied: Readonly<Record<string, number>>;
 }
 
 interface CountResponse {
@@ -29,49 +29,17 @@ interface CountResponse {
   readonly applied: Readonly<Record<string, number>>;
 }
 
-/** A record and the local time at which it was received. Its TTL counts down from that time. */
-export interface ListedKey extends KeyRecord {
-  readonly seenMs: number;
+export interface ListedKey extends SeenRecord {
   /** Local time of the last change seen by a poll. */
   readonly changedMs?: number;
 }
 
-interface KeyChange extends KeyFields {
-  readonly partition: number;
-  readonly revision: number;
-  /** The effect on the number of keys. */
-  readonly added: -1 | 0 | 1;
-}
-
-interface Poll {
-  readonly changes: readonly KeyChange[];
+/** The place of a page, as the way that leads to it from the first page. */
+type PageTrail = readonly {
+  /** The last key of one page, and the cursor of the page after it. */
+  readonly last: KeyFields | undefined;
   readonly cursor: string;
-  /** Whether changes before the cursor were left out. */
-  readonly hasGap: boolean;
-}
-
-/** Returns the changes after a cursor. If they are too many or too old, it skips to the present. */
-async function pollChanges(prefix: string, after: string, signal: AbortSignal): Promise<Poll> {
-  const fetchEvents = async (start: { after?: string }) => {
-    const query = new URLSearchParams({ prefix, until: "now", keysOnly: "true", ...start });
-    const headers = { accept: `text/event-stream; max-bytes=${POLL_BYTES_MAX}` };
-    const response = await call(`/watch?${query}`, { headers, signal });
-    const events = new EventParser().push(await response.text());
-    const end = events.pop();
-    if (end?.event !== "end") throw new ApiError(0, JSON.parse(end?.data ?? "{}"));
-    return { events, cursor: end.id!, isPartial: "partial" in JSON.parse(end.data) };
-  };
-  const found = await fetchEvents({ after }).catch((error) => {
-    if (error instanceof ApiError && error.code === "history-gone") return undefined;
-    throw error;
-  });
-  const changes = (found?.events ?? []).map(({ event, data }): KeyChange => {
-    const { created, ...change } = JSON.parse(data);
-    return { ...change, added: event !== "put" ? -1 : created ? 1 : 0 };
-  });
-  const hasGap = found?.isPartial ?? true;
-  return { changes, hasGap, cursor: hasGap ? (await fetchEvents({})).cursor : found!.cursor };
-}
+}[];
 
 /** Keys created since the page was loaded that belong on other pages. */
 interface Beyond {
@@ -81,16 +49,11 @@ interface Beyond {
   readonly isMinimum: boolean;
 }
 
-/** Callback for a poll that has found changes. Its argument tests a key. */
-type ChangeListener = (mayHaveChanged: (name: KeyFields) => boolean) => void;
-
 export class KeyList {
   keys: readonly ListedKey[] = [];
   prefix = "";
   error = "";
   loading = false;
-  /** Whether the last poll succeeded. */
-  watching = false;
   /** Whether the order is descending. */
   isLastFirst = false;
   /** Number of keys with the prefix, or undefined until the count arrives. */
@@ -101,21 +64,24 @@ export class KeyList {
   #isCountDue = true;
   /** Time from which the keys may be counted again. */
   #recountMs = 0;
-  /** The preceding pages, with their last keys. The first page's cursor is undefined. */
-  #before: { readonly cursor: string | undefined; readonly last: KeyFields | undefined }[] = [];
-  #cursor: string | undefined;
+  /** Time of the last poll of all partitions, unless a later one has failed. */
+  #polledMs = -Infinity;
+  /** The place of the page that is shown. Repeated clicks during a load thus ask for one page. */
+  #trail: PageTrail = [];
   #next: string | null = null;
   #run: AbortController | undefined;
   readonly #onChange: () => void;
-  readonly #onEvent: ChangeListener;
 
-  constructor(onChange: () => void, onEvent: ChangeListener) {
+  constructor(onChange: () => void) {
     this.#onChange = onChange;
-    this.#onEvent = onEvent;
+  }
+
+  get isLive(): boolean {
+    return isRecent(this.#polledMs);
   }
 
   get page(): number {
-    return this.#before.length + 1;
+    return this.#trail.length + 1;
   }
 
   get hasNext(): boolean {
@@ -123,53 +89,65 @@ export class KeyList {
   }
 
   /** Loads the first page for a prefix. */
-  open(prefix: string, isLastFirst = this.isLastFirst): Promise<void> {
+  open(prefix: string, isLastFirst = this.isLastFirst): void {
     this.prefix = prefix;
     this.isLastFirst = isLastFirst;
-    this.#before = [];
-    return this.#load(undefined);
+    this.#clear([]);
+    this.#load([]);
   }
 
-  next(): Promise<void> {
-    if (this.#next === null) return Promise.resolve();
-    this.#before.push({ cursor: this.#cursor, last: this.keys.at(-1) });
-    return this.#load(this.#next);
+  next(): void {
+    if (this.#next === null) return;
+    this.#load([...this.#trail, { last: this.keys.at(-1), cursor: this.#next }]);
   }
 
-  previous(): Promise<void> {
-    if (this.#before.length === 0) return Promise.resolve();
-    return this.#load(this.#before.pop()!.cursor);
+  previous(): void {
+    if (this.#trail.length > 0) this.#load(this.#trail.slice(0, -1));
   }
 
   close(): void {
     this.#run?.abort();
   }
 
-  async #load(cursor: string | undefined): Promise<void> {
-    this.#run?.abort();
-    const run = this.#run = new AbortController();
-    this.loading = true;
-    this.watching = false;
-    this.#onChange();
-    try {
-      const watchCursor = await this.#scan(cursor, run.signal);
-      this.error = "";
-      this.beyond = this.count = undefined;
-      this.#isCountDue = true;
-      this.#recountMs = 0;
-      this.#follow(watchCursor, run.signal);
-    } catch (error) {
-      if (run.signal.aborted) return;
-      this.keys = [];
-      this.#next = null;
-      this.error = errorText(error);
-    }
-    this.loading = false;
-    this.#onChange();
+  /** Shows an empty page, because the keys and their count belong to another prefix or page. */
+  #clear(trail: PageTrail): void {
+    this.keys = [];
+    this.#trail = trail;
+    this.#next = null;
+    this.beyond = this.count = undefined;
   }
 
-  /** Reads the page at `cursor`, and returns the position from which to poll. */
-  async #scan(cursor: string | undefined, signal: AbortSignal): Promise<string> {
+  /** Reads a page until that succeeds, and then follows it. */
+  async #load(trail: PageTrail): Promise<void> {
+    this.#run?.abort();
+    const { signal } = this.#run = new AbortController();
+    this.loading = true;
+    this.error = "";
+    this.#polledMs = -Infinity;
+    this.#onChange();
+    for (; !signal.aborted; await pause(REFRESH_MS)) {
+      await waitUntilVisible(signal);
+      try {
+        const response = await this.#scan(trail, signal);
+        this.error = "";
+        this.beyond = this.count = undefined;
+        this.#isCountDue = true;
+        this.#recountMs = 0;
+        this.#polledMs = performance.now();
+        return void this.#follow(response, signal);
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#clear(trail);
+        this.error = errorText(error);
+      } finally {
+        if (!signal.aborted) this.loading = false;
+        this.#onChange();
+      }
+    }
+  }
+
+  async #scan(trail: PageTrail, signal: AbortSignal): Promise<KeysResponse> {
+    const cursor = trail.at(-1)?.cursor;
     const query = new URLSearchParams({
       prefix: this.prefix,
       limit: String(PAGE_KEYS),
@@ -181,26 +159,27 @@ export class KeyList {
     signal.throwIfAborted();
     const seenMs = Date.now();
     this.keys = response.keys.map((record) => ({ ...record, seenMs }));
-    this.#cursor = cursor;
+    this.#trail = trail;
     this.#next = response.cursor;
-    return response.watchCursor;
+    return response;
   }
 
   /** Keeps the page and the count current until `signal` is aborted. */
-  async #follow(after: string, signal: AbortSignal): Promise<void> {
-    for (let position = after; !signal.aborted; await pause(REFRESH_MS)) {
+  async #follow({ watchCursor, applied }: KeysResponse, signal: AbortSignal): Promise<void> {
+    for (let position = watchCursor; !signal.aborted; await pause(REFRESH_MS)) {
       await waitUntilVisible(signal);
       await this.#countIfDue(signal);
-      let isLive = true;
+      let isLive = false;
       try {
-        const poll = await pollChanges(this.prefix, position, signal);
+        const poll = await pollChanges({ prefix: this.prefix }, position, signal);
         await this.#apply(poll, signal);
         position = poll.cursor;
+        isLive = poll.partitionCount >= Object.keys(applied).length;
       } catch {
-        isLive = false;
+        // The page stays on display as not live, and the poll is repeated.
       }
       if (signal.aborted) return;
-      this.watching = isLive;
+      this.#polledMs = isLive ? performance.now() : -Infinity;
       this.#onChange();
     }
   }
@@ -221,10 +200,14 @@ export class KeyList {
 
   /** Applies a poll. If that fails, nothing has been counted, and the poll can be repeated. */
   async #apply({ changes, hasGap }: Poll, signal: AbortSignal): Promise<void> {
-    if (hasGap || changes.some((change) => this.#mayBeOnPage(change))) await this.#rescan(signal);
+    // The renewal of a lease is not a change, so a TTL that has run out is read again.
+    const isOutdated = hasGap || changes.some((change) => this.#mayBeOnPage(change)) ||
+      this.keys.some((listed) => findTtlLeftMs(listed) === 0);
+    if (isOutdated) await this.#rescan(signal);
     signal.throwIfAborted();
     for (const change of changes) {
-      const { partition, revision, added } = change;
+      const { partition, revision } = change;
+      const added = countAdded(change);
       const isCounted = revision <= (this.#counted[partition] ?? 0);
       if (this.count !== undefined && !isCounted) this.count += added;
       if (added > 0 && !this.keys.some((listed) => sameKey(listed, change))) {
@@ -237,13 +220,12 @@ export class KeyList {
       this.#isCountDue = true;
       this.beyond &&= { ...this.beyond, isMinimum: true };
     }
-    this.#onEvent((name) => hasGap || changes.some((change) => sameKey(change, name)));
   }
 
   /** Reads the page again, and highlights the keys that have changed. */
   async #rescan(signal: AbortSignal): Promise<void> {
     const before = this.keys;
-    await this.#scan(this.#cursor, signal);
+    await this.#scan(this.#trail, signal);
     this.keys = this.keys.map((listed) => {
       const old = before.find((one) => sameKey(one, listed));
       const changedMs = old?.revision === listed.revision ? old.changedMs : listed.seenMs;
@@ -256,8 +238,13 @@ export class KeyList {
     const order = latin1OfMembers(name);
     const follows = (listed: KeyFields) =>
       this.isLastFirst ? order < latin1OfMembers(listed) : order > latin1OfMembers(listed);
-    const [previous, last] = [this.#before.at(-1)?.last, this.keys.at(-1)];
+    const [previous, last] = [this.#trail.at(-1)?.last, this.keys.at(-1)];
     if (previous !== undefined && !follows(previous)) return false;
     return this.#next === null || last === undefined || !follows(last);
   }
+}
+
+/** Returns a change's effect on the number of keys. */
+function countAdded({ event, created }: KeyChange): number {
+  return event !== "put" ? -1 : created ? 1 : 0;
 }

@@ -10,9 +10,10 @@ import { FRESH_MS, KeyList } from "./key_list.ts";
 import { formatKeysLocation, type KeysLocation, parseKeysLocation } from "./keys_url.ts";
 import { type KeySize, KeySizes } from "./key_sizes.ts";
 import { orDash } from "./node_table.tsx";
-import { KeyViewer } from "./key_viewer.tsx";
-import { Section } from "./ui.tsx";
-import { keyLabel, nameType, sameKey } from "./values.ts";
+import { KeyViewer, NewKey } from "./key_viewer.tsx";
+import { Section, useRedraw } from "./ui.tsx";
+import { confirmDiscard } from "./unsaved_edit.ts";
+import { findTtlLeftMs, keyLabel, keyTarget, nameType, sameKey } from "./values.ts";
 
 const TYPING_PAUSE_MS = 200;
 
@@ -21,28 +22,27 @@ function formatSize(size: KeySize | undefined): string {
 }
 
 export function Keys() {
-  const [, redraw] = useState(0);
+  const redraw = useRedraw();
   const [place, setPlace] = useState(parseKeysLocation(location.hash)!);
   const { prefix, isLastFirst, name: selected } = place;
-  const [creating, setCreating] = useState(false);
-  const viewed = useRef({ name: selected, changeCount: 0 }).current!;
-  viewed.name = selected;
-  const list = useRef<KeyList | null>(null);
+  /** Identity of the open form for a new key. Each click on the button opens an empty one. */
+  const [newKeyId, setNewKeyId] = useState<number | undefined>(undefined);
+  const [keys] = useState(() => new KeyList(redraw));
   const typing = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
-  if (list.current === null) {
-    const again = () => redraw((count: number) => count + 1);
-    list.current = new KeyList(again, (mayHaveChanged) => {
-      if (viewed.name !== undefined && mayHaveChanged(viewed.name)) viewed.changeCount++;
-    });
-  }
-  const keys = list.current;
-  const [sizes] = useState(() => new KeySizes(() => redraw((count: number) => count + 1)));
-  useEffect(() => void sizes.update(keys.keys));
+  const pane = useRef<HTMLDivElement>(null);
   const go = (part: Partial<KeysLocation>) => setPlace((now) => ({ ...now, ...part }));
-  const setSelected = (name: KeyFields | undefined) => go({ name });
-  const select = ({ key, key64 }: KeyFields) => {
-    setCreating(false);
-    setSelected({ key, key64 });
+  const open = (name: KeyFields | undefined) => {
+    setNewKeyId(undefined);
+    go({ name: name && { key: name.key, key64: name.key64 } });
+  };
+  const select = (name: KeyFields) => {
+    if (selected && sameKey(selected, name)) pane.current!.scrollIntoView({ block: "nearest" });
+    else if (confirmDiscard()) open(name);
+  };
+  const create = () => {
+    if (!confirmDiscard()) return;
+    open(undefined);
+    setNewKeyId(performance.now());
   };
   useEffect(() => history.replaceState(null, "", formatKeysLocation(place)), [place]);
   useEffect(() => {
@@ -50,12 +50,13 @@ export function Keys() {
     const onHash = () => {
       const next = parseKeysLocation(location.hash);
       if (next === undefined) return;
+      setNewKeyId(undefined);
       setPlace(next);
       keys.open(next.prefix, next.isLastFirst);
     };
     addEventListener("hashchange", onHash);
     // Redraw every second to count down TTLs and clear highlights.
-    const clock = setInterval(() => redraw((count: number) => count + 1), 1000);
+    const clock = setInterval(redraw, 1000);
     return () => {
       removeEventListener("hashchange", onHash);
       clearInterval(clock);
@@ -68,24 +69,13 @@ export function Keys() {
     clearTimeout(typing.current);
     typing.current = setTimeout(() => keys.open(text), TYPING_PAUSE_MS);
   };
-  const nowMs = Date.now();
-  const { beyond } = keys;
+  const paneProps = { onOpen: open, onFocusLost: () => pane.current?.focus() };
   return (
     <Section
       id="keys"
       title="Keys"
       note="Keys with the prefix, in byte order, updated live"
-      side={
-        <button
-          type="button"
-          onClick={() => {
-            setSelected(undefined);
-            setCreating(true);
-          }}
-        >
-          New key…
-        </button>
-      }
+      side={<button type="button" onClick={create}>New key…</button>}
     >
       <div class="keys">
         <div class="card key-list">
@@ -112,93 +102,116 @@ export function Keys() {
             >
               {isLastFirst ? "Z→A" : "A→Z"}
             </button>
-            <span class={`watch${keys.watching ? " on" : ""}`} title="Live update status">
+            <span class={`watch${keys.isLive ? " on" : ""}`} title="Live update status">
               <i />
-              {keys.watching ? "live" : keys.loading ? "loading" : "not live"}
+              {keys.isLive ? "live" : keys.loading ? "loading" : "not live"}
             </span>
           </div>
           {keys.error === "" ? null : <p class="failure" role="alert">{keys.error}</p>}
-          <div class="columns">
-            <span>Key</span>
-            <span>Type</span>
-            <span class="num">Size</span>
-            <span class="num">TTL</span>
-            <span class="num">Revision</span>
-          </div>
-          <ul onKeyDown={walkList}>
-            {keys.keys.map((record) => {
-              const { ttlMs, seenMs } = record;
-              const isFresh = record.changedMs !== undefined && nowMs - record.changedMs < FRESH_MS;
-              return (
-                <li key={keyLabel(record)}>
-                  <button
-                    type="button"
-                    class={isFresh ? "fresh" : ""}
-                    aria-current={String(selected !== undefined && sameKey(selected, record))}
-                    onClick={() => select(record)}
-                  >
-                    <span class="key">{keyLabel(record)}</span>
-                    <span class="type" title={record.contentType}>
-                      {nameType(record.contentType)}
-                    </span>
-                    <span class="size num">{formatSize(sizes.get(record))}</span>
-                    {ttlMs === undefined
-                      ? <span class="num">–</span>
-                      : <span class="ttl num">{duration(seenMs + ttlMs - nowMs)}</span>}
-                    <span class="revision num">{record.revision}</span>
-                  </button>
-                </li>
-              );
-            })}
-            {keys.keys.length === 0 && keys.error === "" && !keys.loading
-              ? (
-                <li class="empty">
-                  {prefix === "" ? "There are no keys." : "No keys have this prefix."}
-                </li>
-              )
-              : null}
-          </ul>
-          {beyond === undefined ? null : (
-            <p class="beyond" role="status">
-              {beyond.isMinimum ? "≥" : ""}
-              {number(beyond.count)} new on other pages, last{" "}
-              <button
-                type="button"
-                class="link"
-                onClick={() => select(beyond.last)}
-              >
-                {keyLabel(beyond.last)}
-              </button>
-            </p>
-          )}
-          <div class="bar foot">
-            <button type="button" disabled={keys.page === 1} onClick={() => keys.previous()}>
-              ← Back
-            </button>
-            <span class="dim">
-              page {keys.page}
-              {keys.count === undefined ? null : ` · ${counted(keys.count, "key")}`}
-            </span>
-            <button type="button" disabled={!keys.hasNext} onClick={() => keys.next()}>
-              Next →
-            </button>
-          </div>
+          <Rows keys={keys} selected={selected} onSelect={select} />
+          <Footer keys={keys} onSelect={select} />
         </div>
-        <div class="card key-view">
-          {creating || selected !== undefined
-            ? (
-              <KeyViewer
-                key={creating ? "new" : `view ${keyLabel(selected!)}`}
-                name={creating ? undefined : selected}
-                changeCount={viewed.changeCount}
-                onCreated={select}
-                onGone={() => setSelected(undefined)}
-              />
-            )
+        <div class="card key-view" ref={pane} tabindex={-1}>
+          {newKeyId !== undefined
+            ? <NewKey key={`new ${newKeyId}`} {...paneProps} />
+            : selected !== undefined
+            ? <KeyViewer key={keyTarget(selected)} name={selected} {...paneProps} />
             : <p class="empty">Choose a key to see its value.</p>}
         </div>
       </div>
     </Section>
+  );
+}
+
+interface ListProps {
+  readonly keys: KeyList;
+  readonly onSelect: (name: KeyFields) => void;
+}
+
+/** The rows are one stop of the Tab key, and the arrow keys move between them. */
+function Rows({ keys, selected, onSelect }: ListProps & { selected: KeyFields | undefined }) {
+  const redraw = useRedraw();
+  const [sizes] = useState(() => new KeySizes(redraw));
+  useEffect(() => void sizes.update(keys.keys));
+  const current = selected && keys.keys.find((record) => sameKey(selected, record));
+  const nowMs = Date.now();
+  return (
+    <div>
+      <div class="columns">
+        <span>Key</span>
+        <span>Type</span>
+        <span class="num">Size</span>
+        <span class="num">TTL</span>
+        <span class="num">Revision</span>
+      </div>
+      <ul onKeyDown={walkList}>
+        {keys.keys.map((record) => {
+          const leftMs = findTtlLeftMs(record);
+          const isFresh = record.changedMs !== undefined && nowMs - record.changedMs < FRESH_MS;
+          return (
+            <li key={keyTarget(record)}>
+              <button
+                type="button"
+                class={isFresh ? "fresh" : ""}
+                aria-current={String(record === current)}
+                tabindex={record === (current ?? keys.keys[0]) ? 0 : -1}
+                onClick={() => onSelect(record)}
+              >
+                <span class="key">{keyLabel(record)}</span>
+                <span class="type" title={record.contentType}>
+                  {nameType(record.contentType)}
+                </span>
+                <span class="size num">{formatSize(sizes.get(record))}</span>
+                {leftMs === undefined
+                  ? <span class="num">–</span>
+                  : <span class="ttl num">{duration(leftMs)}</span>}
+                <span class="revision num">{record.revision}</span>
+              </button>
+            </li>
+          );
+        })}
+        {keys.keys.length === 0 && keys.error === "" && !keys.loading
+          ? (
+            <li class="empty">
+              {keys.prefix === "" ? "There are no keys." : "No keys have this prefix."}
+            </li>
+          )
+          : null}
+      </ul>
+    </div>
+  );
+}
+
+function Footer({ keys, onSelect }: ListProps) {
+  const { beyond } = keys;
+  return (
+    <div>
+      {beyond === undefined ? null : (
+        <p class="beyond" role="status">
+          {beyond.isMinimum ? "≥" : ""}
+          {number(beyond.count)} new on other pages, last{" "}
+          <button
+            type="button"
+            class="link"
+            onClick={() => onSelect(beyond.last)}
+          >
+            {keyLabel(beyond.last)}
+          </button>
+        </p>
+      )}
+      <div class="bar foot">
+        <button type="button" disabled={keys.page === 1} onClick={() => keys.previous()}>
+          ← Back
+        </button>
+        <span class="dim">
+          page {keys.page}
+          {keys.count === undefined ? null : ` · ${counted(keys.count, "key")}`}
+        </span>
+        <button type="button" disabled={!keys.hasNext} onClick={() => keys.next()}>
+          Next →
+        </button>
+      </div>
+    </div>
   );
 }
 

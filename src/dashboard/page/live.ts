@@ -8,7 +8,7 @@ import { sharedEvents } from "./cross_tab_stream.ts";
 import { LoadRates } from "./load_rates.ts";
 import { MetricsHistory } from "./metrics_history.ts";
 
-/** Connection state. `rejected` needs a valid token; `lost` is retried indefinitely. */
+/** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";
 
 const EVENTS_PATH = "/dashboard/events";
@@ -29,6 +29,8 @@ interface Progress {
 export class Live {
   view: DashboardView | undefined;
   connection: Connection = "connecting";
+  /** Name of the token with which the last view was read, if the cluster requires one. */
+  tokenName: string | undefined;
   /** The reason why the connection is not live. */
   reason = "";
   /** Local time at which the last view arrived. */
@@ -48,6 +50,8 @@ export class Live {
   restart(): void {
     this.#attempt?.abort();
     const attempt = this.#attempt = new AbortController();
+    this.tokenName = undefined;
+    this.#become("connecting", "");
     this.#run(attempt);
   }
 
@@ -73,12 +77,15 @@ export class Live {
         if (event === "view") this.#take(JSON.parse(data));
         else break;
       }
+      stream.signal.throwIfAborted();
       this.#become("lost", "the node closed the stream");
     } catch (error) {
       if (signal.aborted) return;
       const rejected = error instanceof ApiError && (error.status === 401 || error.status === 403);
+      const isSilent = stream.signal.aborted;
       if (rejected) this.#become("refused", errorText(error));
-      else this.#become("lost", stream.signal.aborted ? "the stream timed out" : errorText(error));
+      else if (isSilent) this.#become("lost", "the node does not respond");
+      else this.#become("lost", errorText(error));
     } finally {
       clearTimeout(silence);
       signal.removeEventListener("abort", stop);
@@ -95,6 +102,7 @@ export class Live {
   #take(frame: DashboardFrame): void {
     const view = applyFrame(this.view, frame);
     this.view = view;
+    this.tokenName = view.tokenName;
     this.seenMs = Date.now();
     this.history.push(view);
     this.loads.push(view);

@@ -11,6 +11,7 @@ import {
   isJsonType,
   type KeyRecord,
   keyTarget,
+  type SeenRecord,
   textOrUndefined,
   type ValueForm,
 } from "./values.ts";
@@ -19,11 +20,10 @@ import {
 export const ITEMS_SHOWN = 1000;
 
 export interface Shown {
-  readonly record: KeyRecord;
+  readonly record: SeenRecord;
   readonly bytes: Uint8Array;
   readonly text: string | undefined;
   readonly form: ValueForm;
-  readonly seenMs: number;
   /** Whether only the first items of a large collection were loaded. */
   readonly isPart: boolean;
   /** The items of a Redis collection. */
@@ -31,14 +31,18 @@ export interface Shown {
 }
 
 /** Reads a key's metadata and bytes. Returns undefined if the key does not exist. */
-export async function readKey(name: KeyFields, isPart = false): Promise<Shown | undefined> {
+export async function readKey(
+  name: KeyFields,
+  signal: AbortSignal,
+  isPart = false,
+): Promise<Shown | undefined> {
   try {
-    const response = await call(keyTarget(name, isPart ? { limit: String(ITEMS_SHOWN) } : {}));
-    return parseRecord(await response.text(), isPart);
+    const target = keyTarget(name, isPart ? { limit: String(ITEMS_SHOWN) } : {});
+    return parseRecord((await call(target, { signal })).text, isPart);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (error.status === 404) return undefined;
-    if (error.code === "long-value" && !isPart) return await readKey(name, true);
+    if (error.code === "not-found") return undefined;
+    if (error.code === "long-value" && !isPart) return await readKey(name, signal, true);
     throw error;
   }
 }
@@ -54,7 +58,7 @@ export function parseRecord(json: string, isPart: boolean): Shown {
   const text = textOrUndefined(bytes);
   const form = detectFormat(contentType, text);
   const table = form === "json" ? tabulateCollection(contentType, value) : undefined;
-  return { record, bytes, text, form, table, isPart, seenMs: Date.now() };
+  return { record: { ...record, seenMs: Date.now() }, bytes, text, form, table, isPart };
 }
 
 /**

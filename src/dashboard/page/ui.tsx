@@ -4,12 +4,35 @@
 // Shared components and hooks of the dashboard: sections, dialogs, canvases and live updates.
 
 import type { Child } from "hono/jsx";
-import { useEffect, useRef, useState } from "hono/jsx/dom";
+import { useEffect, useLayoutEffect, useRef, useState } from "hono/jsx/dom";
 import type { Live } from "./live.ts";
+
+/** Returns a function that re-renders the component, for a model that changes in place. */
+export function useRedraw(): () => void {
+  const [, setCount] = useState(0);
+  return () => setCount((count: number) => count + 1);
+}
+
+/**
+ * Returns the reference for a form. When the form appears, it scrolls into view, and its element
+ * with `autofocus` gets the focus. Browsers honour that attribute only once per page.
+ */
+export function useAutofocus<T extends HTMLElement>(): { current: T | null } {
+  const ref = useRef<T>(null);
+  const focus = () => {
+    const field = ref.current?.querySelector<HTMLElement>("[autofocus]");
+    if (field instanceof HTMLTextAreaElement) field.selectionStart = field.value.length;
+    ref.current?.scrollIntoView({ block: "nearest" });
+    field?.focus();
+  };
+  // A layout effect runs before its element is in the document, and an effect after a keystroke.
+  useLayoutEffect(() => queueMicrotask(focus), []);
+  return ref;
+}
 
 /** Re-renders the component whenever the store changes. */
 export function useLive(live: Live): void {
-  const [, redraw] = useState(0);
+  const redraw = useRedraw();
   useEffect(() => {
     let requested = false;
     return live.subscribe(() => {
@@ -18,7 +41,7 @@ export function useLive(live: Live): void {
       // `requestAnimationFrame` does not run in a background tab, whose title must still update.
       queueMicrotask(() => {
         requested = false;
-        redraw((count: number) => count + 1);
+        redraw();
       });
     });
   }, []);
@@ -88,7 +111,7 @@ export function Section(
   props: { id: string; title: string; note?: Child; side?: Child; children?: Child },
 ) {
   return (
-    <section id={props.id} aria-labelledby={`${props.id}-title`}>
+    <section id={props.id} tabindex={-1} aria-labelledby={`${props.id}-title`}>
       <header class="head">
         <h2 id={`${props.id}-title`}>{props.title}</h2>
         {props.note === undefined ? null : <p class="note">{props.note}</p>}
@@ -99,7 +122,11 @@ export function Section(
   );
 }
 
-/** A modal dialog that closes on Escape, a backdrop click or its close button. */
+/**
+ * A modal dialog that closes on Escape, a backdrop click or its close button. The browser then
+ * returns the focus to the control that opened it. If its owner removes it after an action, the
+ * focus goes to the section, because the action may remove that control too.
+ */
 export function Dialog(
   props: { title: string; wide?: boolean; onClose: () => void; children?: Child },
 ) {
@@ -107,6 +134,7 @@ export function Dialog(
   useEffect(() => {
     const dialog = ref.current;
     if (dialog === null) return;
+    const section = dialog.closest("section");
     dialog.showModal();
     const close = () => props.onClose();
     const backdrop = (event: MouseEvent) => {
@@ -117,9 +145,17 @@ export function Dialog(
     return () => {
       dialog.removeEventListener("close", close);
       dialog.removeEventListener("click", backdrop);
-      if (dialog.open) dialog.close();
+      if (!dialog.open) return;
+      dialog.close();
+      section?.focus({ preventScroll: true });
     };
   }, []);
+  // A step of the dialog can remove the control that has the focus.
+  useEffect(() => {
+    const dialog = ref.current;
+    if (!dialog?.open || dialog.contains(document.activeElement)) return;
+    (dialog.querySelector<HTMLElement>("[autofocus]") ?? dialog).focus();
+  });
   return (
     <dialog ref={ref} class={props.wide ? "wide" : ""} aria-label={props.title}>
       <div class="sheet">

@@ -16,6 +16,11 @@ export interface KeyRecord extends KeyFields {
   readonly ttlMs?: number;
 }
 
+/** A record and the local time at which it was received. Its TTL counts down from that time. */
+export interface SeenRecord extends KeyRecord {
+  readonly seenMs: number;
+}
+
 export type ValueForm = "json" | "text" | "bytes";
 
 /** Maximum indentation depth. Without it, output size would be quadratic in the nesting depth. */
@@ -23,6 +28,8 @@ const INDENTED_MAX = 50;
 /** Maximum number of bytes in a hex dump. */
 export const HEX_SHOWN_BYTES = 4096;
 const HEX_ROW = 16;
+/** Control and format characters and unusual spaces, except the joiners that shape a script. */
+const INVISIBLE = /(?![ \u200c\u200d])[\p{Cc}\p{Cf}\p{Z}]/gu;
 const TYPE_NAMES: ReadonlyMap<string, string> = new Map([
   ["application/json", "json"],
   ["text/plain", "text"],
@@ -33,12 +40,17 @@ export function sameKey(a: KeyFields, b: KeyFields): boolean {
   return a.key === b.key && a.key64 === b.key64;
 }
 
+export function findTtlLeftMs({ ttlMs, seenMs }: SeenRecord): number | undefined {
+  return ttlMs === undefined ? undefined : Math.max(0, seenMs + ttlMs - Date.now());
+}
+
+export function encodeKey64(name: KeyFields): string {
+  return base64UrlOfLatin1(latin1OfMembers(name));
+}
+
 /** Builds a key's URL. It uses `key64`, because some keys cannot be expressed in a path. */
 export function keyTarget(name: KeyFields, parameters: Record<string, string> = {}): string {
-  const query = new URLSearchParams({
-    key64: base64UrlOfLatin1(latin1OfMembers(name)),
-    ...parameters,
-  });
+  const query = new URLSearchParams({ key64: encodeKey64(name), ...parameters });
   // Write valueless flags such as `raw` without the equals sign.
   return `/key?${query.toString().replace(/=(?=&|$)/g, "")}`;
 }
@@ -49,7 +61,14 @@ export function keyLabel(name: KeyFields): string {
   const denoKv = (key64 !== undefined || key?.startsWith("{deno/")) &&
     parseDenoKvKey(bytesOfLatin1(latin1OfMembers(name)));
   if (denoKv) return `${denoKv.database} ${formatValue(denoKv.parts)}`;
-  return key ?? `base64url:${key64}`;
+  return key === undefined ? `base64url:${key64}` : revealInvisible(key);
+}
+
+/** Quotes and escapes a key if it has characters that cannot be seen, or looks as if it had. */
+function revealInvisible(key: string): string {
+  if (key.search(INVISIBLE) < 0 && !/^[ "]| $/.test(key)) return key;
+  return JSON.stringify(key)
+    .replace(INVISIBLE, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
 }
 
 /** Returns the usual name of a content type: "json", "text", "sorted set". */

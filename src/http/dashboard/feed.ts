@@ -32,6 +32,7 @@ interface Stream {
   readonly controller: ReadableStreamDefaultController<Uint8Array>;
   /** Whether the reader's token is limited to prefixes, so that it must not see key names. */
   readonly hidesKeys: boolean;
+  readonly tokenName: string | undefined;
   /** The last view sent, which is the base for the next delta. */
   sent: Composed | undefined;
   takenMs: number;
@@ -57,11 +58,12 @@ function withoutKeys(all: Composed): Composed {
   return composed({ ...all.view, partitions, caches: undefined });
 }
 
-/** Encodes the event that updates a client from `before` to `now`. */
-function frameText(now: Composed, before: Composed | undefined): string {
+/** Encodes the event that updates a stream's client to `now`. */
+function frameText(now: Composed, { sent: before, tokenName }: Stream): string {
   const { happenings: _news, partitions: _rows, ...rest } = now.view;
   const head: Omit<DashboardFrame, "partitions" | "happenings"> = {
     ...rest,
+    tokenName,
     whole: before?.partitions.length !== now.partitions.length,
   };
   const rows = head.whole
@@ -97,7 +99,9 @@ export class DashboardFeed {
   }
 
   /** Opens a stream. Returns undefined if there are too many or the node is stopping. */
-  open({ hidesKeys = false } = {}): ReadableStream<Uint8Array> | undefined {
+  open(
+    { hidesKeys = false, tokenName }: Partial<Pick<Stream, "hidesKeys" | "tokenName">> = {},
+  ): ReadableStream<Uint8Array> | undefined {
     if (this.#stopped || this.#streams.size >= DASHBOARD_STREAMS_MAX) return undefined;
     let stream: Stream | undefined;
     const readable = new ReadableStream<Uint8Array>(
@@ -106,6 +110,7 @@ export class DashboardFeed {
           stream = {
             controller,
             hidesKeys,
+            tokenName,
             sent: undefined,
             takenMs: this.#clock.monotonicMs(),
             skipped: false,
@@ -183,7 +188,7 @@ export class DashboardFeed {
     }
     stream.takenMs = this.#clock.monotonicMs();
     const now = stream.hidesKeys ? withoutKeys(all) : all;
-    controller.enqueue(utf8Bytes(frameText(now, stream.sent)));
+    controller.enqueue(utf8Bytes(frameText(now, stream)));
     stream.sent = now;
   }
 

@@ -75,7 +75,10 @@ export class DashboardRoutes {
   /** Handles `GET /dashboard/events`. Throws `RequestError`. */
   events(request: Request, principal: Principal | undefined): Response {
     parseQuery(splitUrl(request.url).query, []);
-    const stream = this.#feed.open({ hidesKeys: principal?.prefixes !== undefined });
+    const stream = this.#feed.open({
+      hidesKeys: principal?.prefixes !== undefined,
+      tokenName: principal?.name,
+    });
     if (stream === undefined) {
       return problem(
         "overloaded",

@@ -5,7 +5,8 @@ import type { Page } from "playwright-core";
 import { until } from "../../../scripts/support/wait.ts";
 import { clusterView, TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
-import { TIMEOUT_MS, waitUntilHealthy, withPage } from "./page_host.ts";
+import { viewOf } from "../views.ts";
+import { FakeDashboard, TIMEOUT_MS, waitUntilHealthy, withPage } from "./page_host.ts";
 
 /** Timeout for the drain, whose replica moves are slow on a loaded machine. */
 const DRAIN_TIMEOUT_MS = 150_000;
@@ -63,6 +64,25 @@ Deno.test({
         await page.locator(".timeline").innerText(),
         `${drained} is being drained`,
       );
+    });
+  },
+});
+
+Deno.test({
+  name: "the focus follows the steps of a removal, and ends at the members",
+  ...browserTest,
+  async fn() {
+    await using host = new FakeDashboard(viewOf(4, 4));
+    await withPage(host.url, async (page) => {
+      await page.press(".members button:text('n4')", "Enter");
+      await page.press("dialog button:text('Remove')", "Enter");
+      await page.waitForSelector("button:focus:text('Remove n4')");
+      await page.press("dialog button:text('Back')", "Enter");
+      await page.waitForSelector("dialog:focus-within >> text=Node ID");
+      await page.press("dialog button:text('Remove')", "Enter");
+      await page.keyboard.press("Enter");
+      await page.waitForSelector("#members:focus");
+      assertEquals(host.posts.map(({ body }) => body), [{ action: "remove", node: "n4" }]);
     });
   },
 });

@@ -6,32 +6,16 @@ import type { Page } from "playwright-core";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { browserTest } from "../../support/browser.ts";
+import { Keys, PrefixProxy, row } from "./key_host.ts";
 import { waitUntilHealthy, withPage } from "./page_host.ts";
 
 const cluster = browserTest.ignore ? undefined : TestCluster.start({ nodes: 3, partitions: 4 });
 await cluster?.ready();
 const [http, other] = cluster?.nodes.map((node) => node.http) ?? [];
+// The second node changes keys while the first one serves the page.
+const [here, there] = [new Keys(http), new Keys(other)];
 
 Deno.test.afterAll(() => cluster?.[Symbol.asyncDispose]());
-
-async function put(
-  http: string,
-  key: string,
-  body: string | Uint8Array<ArrayBuffer>,
-  type: string,
-  query = "",
-): Promise<number> {
-  const response = await fetch(`http://${http}/key/${encodeURIComponent(key)}${query}`, {
-    method: "PUT",
-    body,
-    headers: { "content-type": type },
-  });
-  return (await response.json()).revision;
-}
-
-async function read(http: string, key: string): Promise<string> {
-  return await (await fetch(`http://${http}/key/${encodeURIComponent(key)}?raw`)).text();
-}
 
 const JSON_TYPE = "application/json";
 /** JSON with a number that exceeds double precision, so parsing it would change it. */
@@ -45,21 +29,19 @@ async function openKeys(page: Page, prefix: string): Promise<void> {
   assertEquals(await page.inputValue("#prefix"), prefix);
 }
 
-const row = (page: Page, key: string) => page.locator(".key-list li button", { hasText: key });
-
 Deno.test({
   name: "the key browser filters, paginates, formats values and updates live",
   ...browserTest,
   async fn() {
     for (let i = 0; i < 60; i++) {
-      await put(http, `page/${String(i).padStart(2, "0")}`, "x", "text/plain");
+      await here.put(`page/${String(i).padStart(2, "0")}`, "x", "text/plain");
     }
-    await put(http, "form/json", BIG, JSON_TYPE);
-    await put(http, "form/text", "grüß <b>dich</b>", "text/plain; charset=utf-8");
-    await put(http, "form/bytes", new Uint8Array([0, 255, 65]), "application/octet-stream");
+    await here.put("form/json", BIG, JSON_TYPE);
+    await here.put("form/text", "grüß <b>dich</b>", "text/plain; charset=utf-8");
+    await here.put("form/bytes", new Uint8Array([0, 255, 65]), "application/octet-stream");
     // This value is stored and sent compressed, so its ETag has a different form.
-    await put(http, "form/long", "long ".repeat(5000), "text/plain; charset=utf-8");
-    await put(http, "form/..", "dots", "text/plain", "?ttl=9000");
+    await here.put("form/long", "long ".repeat(5000), "text/plain; charset=utf-8");
+    await here.put("form/..", "dots", "text/plain", "?ttl=9000");
     await withPage(`http://${http}/`, async (page) => {
       await openKeys(page, "page/");
       await row(page, "page/49").waitFor();
@@ -81,7 +63,7 @@ Deno.test({
 
       // A new key on another page is announced, and the URL links to the selected key.
       await page.waitForSelector(".watch.on");
-      await put(other, "page/0", "first", "text/plain");
+      await there.put("page/0", "first", "text/plain");
       await page.click(".beyond >> text=page/0");
       await page.waitForSelector(".value >> text=first");
       await page.waitForSelector(".foot >> text=61 keys");
@@ -111,12 +93,12 @@ Deno.test({
       assertStringIncludes(await page.locator(".viewer .facts").innerText(), "2\u00a0h");
 
       await page.waitForSelector(".watch.on");
-      await put(other, "form/new", "there", "text/plain");
+      await there.put("form/new", "there", "text/plain");
       await row(page, "form/new").click();
       await page.waitForSelector(".value >> text=there");
-      await put(other, "form/new", "changed by somebody", "text/plain");
+      await there.put("form/new", "changed by somebody", "text/plain");
       await page.waitForSelector(".value >> text=changed by somebody");
-      await (await fetch(`http://${other}/key/form%2Fnew`, { method: "DELETE" })).text();
+      await there.delete("form/new");
       await page.waitForSelector("text=This key no longer exists");
       await row(page, "form/new").waitFor({ state: "detached" });
     });
@@ -127,7 +109,7 @@ Deno.test({
   name: "an edit is conditional on the displayed revision",
   ...browserTest,
   async fn() {
-    await put(http, "doc", BIG, JSON_TYPE);
+    await here.put("doc", BIG, JSON_TYPE);
     await withPage(`http://${http}/`, async (page) => {
       await openKeys(page, "d");
       await row(page, "doc").click();
@@ -136,21 +118,19 @@ Deno.test({
       await page.fill("textarea", text.replace('"a"', '"mine"'));
       await page.click("text=Save on top of revision");
       await page.waitForSelector(".value >> text=mine");
-      // Apart from the typed change, the editor may alter only whitespace.
-      const stored = await read(http, "doc");
-      assertEquals(stored.replace(/\s/g, ""), BIG.replace('"a"', '"mine"'));
+      assertEquals(await here.read("doc"), BIG.replace('"a"', '"mine"'));
 
       await page.click("button >> text=Edit");
       await page.fill("textarea", '{"from":"me"}');
-      const theirs = await put(http, "doc", '{"from":"somebody else"}', JSON_TYPE);
+      const theirs = await here.put("doc", '{"from":"somebody else"}', JSON_TYPE);
       await page.waitForSelector(`text=Changed concurrently, now at revision ${theirs}`);
       await page.click("text=Save on top of revision");
       await page.waitForSelector(".conflict");
       assertStringIncludes(await page.locator(".conflict").innerText(), "Nothing was written");
-      assertEquals(await read(http, "doc"), '{"from":"somebody else"}');
+      assertEquals(await here.read("doc"), '{"from":"somebody else"}');
       await page.click(`text=Overwrite revision ${theirs}`);
       await page.waitForSelector(`.value:has-text('"me"')`);
-      assertEquals(await read(http, "doc"), '{"from":"me"}');
+      assertEquals(await here.read("doc"), '{"from":"me"}');
 
       // Invalid JSON shows the node's error and preserves the draft.
       await page.click("button >> text=Edit");
@@ -158,7 +138,7 @@ Deno.test({
       await page.click("text=Save on top of revision");
       await page.waitForSelector("text=The body is not JSON");
       // The error outlasts a refresh of the key.
-      const later = await put(http, "doc", "{}", JSON_TYPE);
+      const later = await here.put("doc", "{}", JSON_TYPE);
       await page.waitForSelector(`text=Changed concurrently, now at revision ${later}`);
       assertStringIncludes(await page.locator(".viewer").innerText(), "The body is not JSON");
       assertEquals(await page.inputValue("textarea"), '{"from":');
@@ -178,7 +158,7 @@ Deno.test({
       await page.fill("input[inputmode=decimal]", "5000");
       await page.click("button >> text=Create");
       await row(page, "doc/new").waitFor();
-      assertEquals(await read(http, "doc/new"), "fresh");
+      assertEquals(await here.read("doc/new"), "fresh");
       assert(/h/.test(await page.locator(".key-list .ttl").innerText()));
     });
   },
@@ -211,31 +191,14 @@ Deno.test({
   },
 });
 
-/** Serves the node under `prefix`, and changes entity tags as a compressing proxy does. */
-function startProxy(prefix: string, changeTag: (headers: Headers) => void) {
-  return Deno.serve({
-    hostname: "127.0.0.1",
-    port: 0,
-    onListen() {},
-    onError: () => new Response(null, { status: 502 }),
-  }, async ({ url, method, headers }) => {
-    const { pathname, search } = new URL(url);
-    if (!pathname.startsWith(prefix)) return new Response(null, { status: 404 });
-    const path = pathname.slice(prefix.length) || "/";
-    const received = await fetch(`http://${http}${path}${search}`, { method, headers });
-    const response = new Response(received.body, received);
-    if (response.headers.has("etag")) changeTag(response.headers);
-    return response;
-  });
-}
-
 Deno.test({
   name: "the key browser shows sizes and a collection's table, also behind a proxy",
   ...browserTest,
   async fn() {
     const scores = '[["<b>ann</b>",1.5],["bob",2]]';
-    await put(http, "table/scores", scores, "application/x-redis-zset+json");
-    await put(http, "table/compressed", "long ".repeat(5000), "text/plain");
+    await here.put("table/scores", scores, "application/x-redis-zset+json");
+    await here.put("table/compressed", "long ".repeat(5000), "text/plain");
+    // A compressing proxy changes or removes entity tags.
     const weaken = (headers) => headers.set("etag", `W/${headers.get("etag")}`);
     const remove = (headers) => headers.delete("etag");
     const places = [
@@ -245,8 +208,13 @@ Deno.test({
       ["/dashboard", "/", weaken],
     ];
     for (const [prefix, path, changeTag] of places) {
-      const proxy = startProxy(prefix, changeTag);
-      const url = `http://127.0.0.1:${proxy.addr.port}${prefix}`;
+      using proxy = new PrefixProxy(http, prefix);
+      proxy.intercept = async (_, forward) => {
+        const response = await forward();
+        if (response.headers.has("etag")) changeTag(response.headers);
+        return response;
+      };
+      const { url } = proxy;
       await withPage(`${url}${path}#keys?prefix=table/`, async (page) => {
         await row(page, "sorted set").locator(".size", { hasText: `${scores.length}` }).click();
         await row(page, "compressed").locator(".size", { hasText: "25.0" }).waitFor();
@@ -254,7 +222,7 @@ Deno.test({
         const cells = await page.locator(".items th, .items td").allInnerTexts();
         assertEquals(cells, ["Member", "Score", "<b>ann</b>", "1.5", "bob", "2"]);
         assertEquals(await page.getAttribute("text=API", "href"), `${url}/docs`);
-      }).finally(() => void proxy.shutdown());
+      });
     }
   },
 });
@@ -264,7 +232,7 @@ Deno.test({
   ...browserTest,
   async fn() {
     const padding = "x".repeat(100_000);
-    const write = (i) => put(other, "busy/key", `version ${i}. ${padding}`, "text/plain");
+    const write = (i) => there.put("busy/key", `version ${i}. ${padding}`, "text/plain");
     await write(0);
     await withPage(`http://${http}/#keys?prefix=busy/&key=busy/key`, async (page) => {
       await page.waitForSelector(".value >> text=version 0.");
@@ -276,7 +244,7 @@ Deno.test({
       for (let i = 1; i <= 200; i++) {
         await write(i);
         // The viewer must notice its key's change even if another key's follows at once.
-        await put(other, "busy/other", "x", "text/plain");
+        await there.put("busy/other", "x", "text/plain");
       }
       await page.waitForSelector(".value >> text=version 200.");
       await page.waitForSelector(".foot >> text=2 keys");
@@ -306,6 +274,67 @@ Deno.test({
       await page.waitForSelector(".foot >> text=1,199 keys");
       await row(page, "flood/0050").waitFor();
       assertEquals(await page.locator(".key-list li button").count(), 50);
+    });
+  },
+});
+
+Deno.test({
+  name: "the open key is followed although it lacks the list's prefix",
+  ...browserTest,
+  async fn() {
+    await withPage(`http://${http}/#keys?prefix=café/`, async (page) => {
+      await page.click("text=New key…");
+      await page.fill("input[aria-label=Key]", "elsewhere/1");
+      await page.fill("textarea", "first");
+      await page.click("button >> text=Create");
+      await page.waitForSelector(".value >> text=first");
+      await there.put("elsewhere/1", "second");
+      await page.waitForSelector(".value >> text=second");
+      await there.delete("elsewhere/1");
+      await page.waitForSelector("text=This key no longer exists: it was deleted");
+      assertEquals(await page.locator(".value").count(), 0);
+      await there.put("elsewhere/1", "third");
+      await page.waitForSelector(".value >> text=third");
+    });
+  },
+});
+
+Deno.test({
+  name: "a double click on a slow line turns one page",
+  ...browserTest,
+  async fn() {
+    await Promise.all(Array.from({ length: 110 }, (_, i) => here.put(`slow/${100 + i}`, "x")));
+    using proxy = new PrefixProxy(http, "");
+    await withPage(`${proxy.url}/#keys?prefix=slow/`, async (page) => {
+      await row(page, "slow/100").waitFor();
+      for (const [label, key, number] of [["Next", 150, 2], ["Next", 200, 3], ["Back", 150, 2]]) {
+        const clicked = Promise.withResolvers();
+        proxy.intercept = (_, forward) => clicked.promise.then(forward);
+        await page.dblclick(`.foot >> text=${label}`);
+        clicked.resolve();
+        await row(page, `slow/${key}`).waitFor();
+        assertStringIncludes(await page.innerText(".foot"), `page ${number}`);
+      }
+    });
+  },
+});
+
+Deno.test({
+  name: "keys that differ only in white space look different",
+  ...browserTest,
+  async fn() {
+    const names = ["a b", "a  b", "a b ", "a\tb", "a\nb", "a\u00a0b"].map((name) => `gap/${name}`);
+    for (const name of names) await here.put(name, "x");
+    await withPage(`http://${http}/#keys?prefix=gap/`, async (page) => {
+      await page.waitForSelector(".foot >> text=6 keys");
+      assertEquals(await page.locator(".key-list li .key").allInnerTexts(), [
+        '"gap/a\\tb"',
+        '"gap/a\\nb"',
+        "gap/a  b",
+        "gap/a b",
+        '"gap/a b "',
+        '"gap/a\\u{a0}b"',
+      ]);
     });
   },
 });

@@ -4,10 +4,14 @@
 
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
 import process from "node:process";
+import { HistoryDecoder } from "../history/decoder.ts";
 import { HistoryReader, type ParsedHistory, type ParseOptions } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
 
 const CHUNK_SIZE_BYTES = 4 * 1024 * 1024;
+
+/** The start of `test.jepsen`, with the first byte of its version. */
+const JEPSEN_MAGIC = "JEPSEN\0";
 
 const LINE_FEED = 10;
 const CARRIAGE_RETURN = 13;
@@ -32,17 +36,18 @@ export async function readHistoryFile(
   options: ParseOptions = {},
 ): Promise<ParsedHistory> {
   const reader = new HistoryReader(options);
-  const decoder = new TextDecoder("utf-8", { fatal: true });
-  const decode = (chunk?: Uint8Array) => {
-    try {
-      return chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true });
-    } catch {
-      throw new HistoryError("the file is neither UTF-8 nor UTF-16: save it as UTF-8");
+  const decoder = new HistoryDecoder();
+  try {
+    for await (const chunk of openHistory(path)) reader.push(decoder.decode(chunk));
+    reader.push(decoder.decode());
+    const history = reader.end();
+    for (const operation of history.operations) {
+      decoder.requireIntact([operation.process, operation.input, operation.output], operation.line);
     }
-  };
-  for await (const chunk of openHistory(path)) reader.push(decode(chunk));
-  reader.push(decode());
-  return reader.end();
+    return history;
+  } catch (error) {
+    throw decoder.explain(error);
+  }
 }
 
 /**
@@ -104,7 +109,13 @@ async function peek(chunks: Chunks, count: number): Promise<[Uint8Array<ArrayBuf
 }
 
 async function* unzipped(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-  const [[a, b, c, d], all] = await peek(chunks, 4);
+  const [first, all] = await peek(chunks, JEPSEN_MAGIC.length);
+  const [a, b, c, d] = first;
+  if (String.fromCharCode(...first.subarray(0, JEPSEN_MAGIC.length)) === JEPSEN_MAGIC) {
+    throw new HistoryError(
+      "the file has the binary format of test.jepsen: pass the history.edn beside it",
+    );
+  }
   if (a === 0x50 && b === 0x4b && c === 3 && d === 4) {
     throw new HistoryError("the file is a zip archive: unpack it first");
   }

@@ -30,7 +30,7 @@ The folder of a chaos run needs no --model.
   --init JSON         initial value
   --format F          ${FORMATS.join(", ")} (default: detected)
   --fail MEANING      meaning of a failed operation: did-not-happen, or not-equal (a failed cas
-                      shows that the value differed)
+                      without an error shows that the value differed)
   --nil MEANING       meaning of a read of null: unknown (matches any value; default for edn and
                       jepsen-txt), or absent (the value was null; default for other formats)
   --timeout 60s       time limit per history, excluding parsing (ms, s, m, h)

@@ -3,6 +3,7 @@
 
 import { writeFileSync } from "node:fs";
 import { escapeControls } from "../escape.ts";
+import { HistoryDecoder } from "../history/decoder.ts";
 import { logEvents } from "../history/logs.ts";
 import { detectFormat, type Format } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
@@ -56,8 +57,7 @@ function isJson(format: Format): boolean {
 /**
  * Reads a transactional history.
  *
- * @throws HistoryError if the history is malformed, a system error if the file cannot be read, or
- * TypeError if it is not UTF-8.
+ * @throws HistoryError if the history is malformed, or a system error if the file cannot be read.
  */
 export async function readTransactions(
   path: string,
@@ -66,15 +66,19 @@ export async function readTransactions(
 ): Promise<ColumnarHistory> {
   const reader = new TransactionReader(model);
   const logged: string[] = [];
-  const decoder = new TextDecoder("utf-8", { fatal: true });
+  const decoder = new HistoryDecoder();
   let isLog: boolean | undefined;
   for await (const chunk of openHistory(path)) {
     isLog ??= isLogged(new TextDecoder().decode(chunk), format);
-    if (isLog) logged.push(decoder.decode(chunk, { stream: true }));
+    if (isLog) logged.push(decoder.decode(chunk));
     else reader.push(chunk);
   }
-  if (isLog) return buildRecord(logEvents(logged.join("")), model);
-  return reader.end();
+  if (!isLog) return reader.end();
+  const events = logEvents(logged.join("")).map((event) => {
+    decoder.requireIntact([event.value], event.line);
+    return event;
+  });
+  return buildRecord(events, model);
 }
 
 /** Checks the history at `path`, prints the verdict, and writes the HTML report if requested. */

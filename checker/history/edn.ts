@@ -50,6 +50,11 @@ export class EdnReader {
     this.#line = firstLine;
   }
 
+  /** The position in the text after the last form. */
+  get offset(): number {
+    return this.#at;
+  }
+
   /** Returns the next top-level form, or undefined at the end of the input. */
   next(): EdnForm | undefined {
     this.#skip();

@@ -14,6 +14,8 @@ const EVENT =
 const BEFORE_TAB = /^(?:"(?:[^"\\]|\\.)*"|[^\t])*/;
 /** Matches the first line of an ordinary log message or of container output. */
 const MESSAGE = /\b(?:TRACE|DEBUG|INFO|WARN|WARNING|ERROR|FATAL)\b|^[\w.\/-]+ *\| /;
+/** Matches a line whose error is a keyword. Only an error that is text can have further lines. */
+const ENDS_WITH_KEYWORD = /\t:[^\s]+$/;
 const LOGGER = /\bjepsen\.[\w.-]+/g;
 /**
  * The loggers that record events, in older and in current versions of Jepsen. Other loggers may quote
@@ -36,7 +38,8 @@ export function containsLoggedEvent(text: string): boolean {
 /** Yields the events in lines of the form `PROCESS :type :f value`, separated by tabs or spaces. */
 export function* logEvents(text: string): Generator<HistoryEvent> {
   let number = 0;
-  let inMessage = false;
+  /** True after a line that may continue in any format: a log message, or an event's error. */
+  let mayContinue = false;
   for (const raw of text.split("\n")) {
     number++;
     const line = raw.replace(COLORS, "").trimEnd();
@@ -44,12 +47,13 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
     const match = EVENT.exec(line);
     const logger = (match === null ? line : line.slice(0, match.index)).match(LOGGER)?.at(-1);
     if (match === null || logger !== undefined && !EVENT_LOGGERS.includes(logger)) {
-      if (EVENT_LOGGERS.includes(logger)) {
+      const startsMessage = MESSAGE.test(line);
+      // A stack trace may name the logger's namespace.
+      if (EVENT_LOGGERS.includes(logger) && (startsMessage || !mayContinue)) {
         throw new HistoryError(`not an event: ${JSON.stringify(line)}`, number);
       }
-      // A log message may have continuation lines in any format, such as a stack trace.
-      inMessage ||= MESSAGE.test(line);
-      if (inMessage) continue;
+      mayContinue ||= startsMessage;
+      if (mayContinue) continue;
       throw new HistoryError(
         `expected "PROCESS :type :f value" or a log message: got ${
           JSON.stringify(line.slice(0, 60))
@@ -57,25 +61,27 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
         number,
       );
     }
-    inMessage = false;
-    const [, process, type, f, value] = match;
+    const [, process, type, f, rest] = match;
+    const fields = type === "info" ? {} : parseRest(rest, type!, number);
+    mayContinue = (type === "info" || "error" in fields) && !ENDS_WITH_KEYWORD.test(line);
     yield eventFrom(
       {
         process: /^\d+$/.test(process!) ? exactNumber(process!) : process!.replace(/^:/, ""),
         type: type!,
         f: f!,
-        ...(type === "info" ? {} : { value: parseValue(value, type!, number) }),
+        ...fields,
       },
       number,
     );
   }
 }
 
-/**
- * Parses an event's value. Ignores the error text that follows a tab or the value of a failed
- * operation.
- */
-function parseValue(text: string | undefined, type: string, line: number): Json {
+/** Parses an event's value, and the error that follows a tab or the value of a failed operation. */
+function parseRest(
+  text: string | undefined,
+  type: string,
+  line: number,
+): { value: Json; error?: string } {
   if (text === undefined) throw new HistoryError("the value is missing", line);
   const own = BEFORE_TAB.exec(text)![0];
   const reader = new EdnReader(own, line);
@@ -83,7 +89,8 @@ function parseValue(text: string | undefined, type: string, line: number): Json 
   if (form === undefined || type !== "fail" && reader.next() !== undefined) {
     throw new HistoryError(`expected a single value: got "${own}"`, line);
   }
-  return form.value;
+  const error = text.slice(reader.offset).trim();
+  return { value: form.value, ...error !== "" && { error } };
 }
 
 /**

@@ -4,7 +4,7 @@
 import { eventFrom, validateLogPosition } from "./events.ts";
 import { checkNesting, mayNestTooDeeply } from "./nesting.ts";
 import { comparePositions, isPosition, parseJson } from "./numbers.ts";
-import { OperationBuilder } from "./operations.ts";
+import { isFailedComparison, OperationBuilder } from "./operations.ts";
 import { type FailMeaning, HistoryError, type Json, type Operation } from "./types.ts";
 
 const OPEN_BRACE = 123;
@@ -128,8 +128,7 @@ export class NdjsonReader {
       throw new HistoryError('"type" of an operation must be ok, fail or info', line);
     }
     if (type === "fail") {
-      const f = (input as { f?: unknown } | null)?.f;
-      if (this.#fail === "did-not-happen" || f !== "cas") {
+      if (!isFailedComparison(this.#fail, input, fields.error)) {
         this.#failed.push({ ...fields, line } as unknown as Operation);
         return;
       }

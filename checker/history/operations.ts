@@ -101,7 +101,7 @@ export class OperationBuilder {
     if (typeof event.attempts === "number") operation.attempts = event.attempts;
     if (type === "info") return;
     if (type === "fail" && !(isAliased && event.answered === true)) {
-      if (this.#fail === "did-not-happen" || functionOf(operation.input) !== "cas") {
+      if (!isFailedComparison(this.#fail, operation.input, event.error)) {
         const failedMs = timeMsOf(event);
         if (failedMs !== undefined) operation.returnedMs = failedMs;
         this.#dropped.push(open);
@@ -163,6 +163,14 @@ function completed(input: Json, value: Json | undefined): Json {
     ? typeof value !== "string" || !/^(ok|done|success)$/i.test(value)
     : f === "cas" && Array.isArray(value) && value.length === 2;
   return isValue ? { ...(input as { readonly [name: string]: Json }), value } : input;
+}
+
+/**
+ * Returns whether a failure shows that the value differed. A call that names an error may never
+ * have reached its comparison.
+ */
+export function isFailedComparison(meaning: FailMeaning, input: unknown, error: unknown): boolean {
+  return meaning === "not-equal" && functionOf(input) === "cas" && (error ?? null) === null;
 }
 
 function timeMsOf({ timeMs, time }: HistoryEvent): number | undefined {

@@ -74,8 +74,9 @@ export function detectFormat(start: string): Format {
   if (/^\{\s*:/.test(text)) return /^[^\n]*:key\b/.test(text) ? "porcupine-kv" : "edn";
   // Check the character after the bracket too, because a log line may start with a bracketed time.
   if (/^([[(]\s*([[({#;\])]|$)|#)/.test(text)) return "edn";
-  if (isEventText(text)) return "jepsen-txt";
-  if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text) || containsLoggedEvent(text)) return "porcupine-etcd";
+  // Porcupine's logs have only a level and a logger. Any other log must get its history's verdict.
+  if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text)) return "porcupine-etcd";
+  if (isEventText(text) || containsLoggedEvent(text)) return "jepsen-txt";
   throw new HistoryError(
     `unrecognized format (expected one of ${FORMATS.join(", ")}): the history starts with ${
       JSON.stringify(text.slice(0, 40))

@@ -71,6 +71,8 @@ export interface HistoryEvent {
   readonly value?: Json;
   readonly input?: Json;
   readonly output?: Json;
+  /** The reason why the call failed, or why its outcome is unknown. */
+  readonly error?: Json;
   readonly applied?: number;
   readonly partition?: PartitionKey;
   readonly line?: number;

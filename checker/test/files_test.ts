@@ -131,6 +131,7 @@ Deno.test("an unreadable file is rejected with the cause", async () => {
     "zip": new Uint8Array([0x50, 0x4b, 3, 4, 0]),
     "zst": new Uint8Array([0x28, 0xb5, 0x2f, 0xfd, 0]),
     "cut": zipped.subarray(0, zipped.length - 12),
+    "test.jepsen": new TextEncoder().encode("JEPSEN\0\0\0\x01"),
     "latin": Uint8Array.from('{"process":"é"}', (c) => c.charCodeAt(0)),
   }, async (folder) => {
     for (
@@ -138,6 +139,7 @@ Deno.test("an unreadable file is rejected with the cause", async () => {
         ["zip", "zip archive"],
         ["zst", "zstd"],
         ["cut", "truncated"],
+        ["test.jepsen", "history.edn"],
         ["latin", "save it as UTF-8"],
       ] as const
     ) await assertRejects(() => readHistoryFile(`${folder}/${name}`), HistoryError, cause);
@@ -169,7 +171,8 @@ Deno.test("Jepsen logs parse identically with any line prefix and with tabs or s
       const text = (seen: number) =>
         `${head.replace(/jepsen\.\w+/, "jepsen.core")}Running test:\n{:concurrency 5}\n` +
         events(seen).map((event) => head + event.replaceAll("\t", separator)).join("\n");
-      assertEquals(parseHistory(text(2)).operations.length, 4, head);
+      // Only in Porcupine's logs is the failed cas an operation.
+      assertEquals(parseHistory(text(2)).operations.length, head === heads[0] ? 4 : 3, head);
       // The register's final value is 2. It never held 0.
       assertEquals(verdictOf(text(2)), "linearizable", head);
       assertEquals(verdictOf(text(0)), "illegal", head);
@@ -248,4 +251,93 @@ Deno.test("deno task check resolves paths against the caller's directory", async
     const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     assertEquals(code, 1, text);
   });
+});
+
+/** Returns the three files of a Jepsen run, in the code page and line endings of Windows. */
+function writeRun(events: [process: number, type: string, f: string, value: string, error?][]) {
+  const lines = events.map(([process, type, f, value, error]) =>
+    [process, `:${type}`, `:${f}`, value, ...error ? [error] : []].join("\t")
+  );
+  const maps = events.map(([process, type, f, value, error]) =>
+    `{:process ${process}, :type :${type}, :f :${f}, :value ${value}${
+      error ? `, :error ${JSON.stringify(error)}` : ""
+    }}`
+  );
+  const logged = lines.map((line) => `2026-01-02 03:04:05,678\tINFO\t[w] jepsen.print: ${line}`);
+  const encode = (some) =>
+    Uint8Array.from(`${some.join("\n")}\n`.replaceAll("\n", "\r\n"), (c) => c.charCodeAt(0));
+  return {
+    "history.edn": encode(maps),
+    "history.txt": encode(lines),
+    "jepsen.log": encode(logged),
+  };
+}
+
+const LONG_ERROR =
+  "Verbindung zurückgesetzt:\n\n{:code 11}\n\tat jepsen.util$retry.invoke(util.clj)";
+
+Deno.test("the history and the log of a Jepsen run get one verdict", async () => {
+  const call = (f, value, type, result = value, error?) => [
+    [0, "invoke", f, value],
+    [0, type, f, result, error],
+  ];
+  for (
+    const [events, expected] of [
+      [call("cas", "[1 2]", "fail"), "linearizable"],
+      [call("cas", "[1 2]", "fail", "[1 2]", LONG_ERROR), "linearizable"],
+      [call("read", "nil", "ok"), "linearizable"],
+      [[[1, "invoke", "write", "2"], [1, "info", "write", "2", LONG_ERROR]], "linearizable"],
+      [[...call("write", "2", "fail", "2", LONG_ERROR), ...call("write", "3", "ok")], "illegal"],
+    ]
+  ) {
+    const files = writeRun([
+      ...call("write", "1", "ok"),
+      ...events,
+      ...call("read", "nil", "ok", "1"),
+    ]);
+    await withFolder(files, async (folder) => {
+      for (const name of Object.keys(files)) {
+        const { operations } = await readHistoryFile(`${folder}/${name}`);
+        const { verdict } = check(operations, modelNamed({ name: "cas-register" }));
+        assertEquals(verdict, expected, `${name}: ${events}`);
+      }
+    });
+  }
+});
+
+Deno.test("bytes that are not UTF-8 are tolerated in an error, but not in a value", async () => {
+  const txn = (key) => `[[:append "${key}" 1]]`;
+  for (const read of [readHistoryFile, (path) => readTransactions(path, "list-append")]) {
+    const good = writeRun([
+      [0, "invoke", "txn", txn("k")],
+      [0, "info", "txn", txn("k"), LONG_ERROR],
+    ]);
+    await withFolder(good, async (folder) => {
+      for (const name of Object.keys(good)) await read(`${folder}/${name}`);
+    });
+    const bad = writeRun([[0, "invoke", "txn", txn("é")], [0, "ok", "txn", txn("é")]]);
+    await withFolder(bad, async (folder) => {
+      for (const name of Object.keys(bad)) {
+        await assertRejects(() => read(`${folder}/${name}`), HistoryError, "save it as UTF-8");
+      }
+    });
+  }
+});
+
+Deno.test("a failed cas that names an error is no failed comparison", () => {
+  const log = (error) =>
+    `INFO jepsen.util - 0 :invoke :cas [1 2]\nINFO jepsen.util - 0 :fail :cas [1 2]${error}`;
+  assertEquals(
+    ["", "\t:no-leader", " [:abort 14]"].map((error) => parseHistory(log(error)).operations.length),
+    [1, 0, 0],
+  );
+  const operation = {
+    process: 0,
+    call: 0,
+    return: 1,
+    type: "fail",
+    input: { f: "cas" },
+    error: "x",
+  };
+  assertEquals(parseHistory(JSON.stringify(operation), { fail: "not-equal" }).operations, []);
 });

@@ -5,6 +5,7 @@
 // converts ordinary events directly from bytes to integers without allocating objects. Any other
 // event falls back to the general EDN or JSON parser.
 
+import { HistoryDecoder } from "../history/decoder.ts";
 import { EdnReader } from "../history/edn.ts";
 import { parseEventJson } from "../history/ndjson.ts";
 import { HistoryError, type Json } from "../history/types.ts";
@@ -76,7 +77,7 @@ export class TransactionReader {
   readonly #builder: RecordBuilder;
   readonly #record: ColumnarHistory;
   readonly #steps = new Column();
-  readonly #decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+  readonly #decoder = new HistoryDecoder();
   #bytes: Uint8Array = new Uint8Array();
   #line = 1;
   /** Whether the input is JSON or EDN. Undefined until the first map starts. */
@@ -178,6 +179,7 @@ export class TransactionReader {
     const text = this.#decoder.decode(this.#bytes.subarray(at, end));
     const value = this.#isJson ? parseEventJson(text, this.#line) : this.#edn(text);
     if (value !== undefined) {
+      this.#decoder.requireIntact([Object(value).process, Object(value).value], this.#line);
       if (value === null || typeof value !== "object" || Array.isArray(value)) {
         throw new HistoryError("an event must be a map", this.#line);
       }

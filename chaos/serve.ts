@@ -8,7 +8,7 @@ import { loadCampaign } from "./campaign/folder.ts";
 import { nemesesText } from "./options.ts";
 import type { Valid } from "./check/verdict.ts";
 import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
-import { counted, number, seconds } from "./base/numbers.ts";
+import { counted, formatDuration, number } from "./base/numbers.ts";
 import { verdictWord } from "./report/format.ts";
 import type { RunResults } from "./check/run_record.ts";
 
@@ -109,7 +109,9 @@ function renderRow({ path, results, campaign, modified }: Listed): string {
     escapeHtml(options.workload)
   }</td><td>${escapeHtml(nemesesText(options.nemeses))}</td><td class="num">${
     number(counts.ok)
-  }</td><td class="num">${seconds(results.elapsedMs)}</td><td class="nowrap">${when}</td></tr>`;
+  }</td><td class="num">${
+    formatDuration(results.elapsedMs)
+  }</td><td class="nowrap">${when}</td></tr>`;
 }
 
 /** Returns the HTML index of the reports in `root`. */

@@ -1,6 +1,7 @@
 // Leader observer. Polls each node directly, bypassing the faulty links, and records its term and
 // leader as time spans.
 
+import { sleep } from "./sleep.ts";
 import type { System, SystemNode } from "../types.ts";
 
 /**
@@ -82,7 +83,7 @@ export class LeaderObserver {
       // Copy the list, because membership can change. Poll concurrently, because a node can hang.
       await Promise.all([...this.#system.nodes].map((node) => this.#poll(node)));
       if (isLast) return;
-      await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
+      await sleep(INTERVAL_MS);
     }
   }
 

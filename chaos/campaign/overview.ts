@@ -1,7 +1,7 @@
 // Renders a campaign's overview as a self-contained HTML page: a one-sentence verdict, the findings,
 // a workload-by-nemesis matrix, and a filterable table of runs that links to their reports.
 
-import { formatDuration, number, seconds } from "../base/numbers.ts";
+import { formatDuration, number } from "../base/numbers.ts";
 import { hidePasswords, hideVariables } from "../base/secrets.ts";
 import { nemesesText, runName } from "../options.ts";
 import { verdictWord } from "../report/format.ts";
@@ -137,7 +137,7 @@ function renderRow(run: OverviewRun): string {
   }</td><td>${escapeHtml(run.workload)}</td><td>${escapeHtml(run.nemesis)}</td>${
     [run.ok, run.fail, run.info, run.faults, Math.max(0, run.elections - 1)]
       .map((value) => `<td class="num">${planned ? "" : number(value)}</td>`).join("")
-  }<td class="num">${planned ? "" : seconds(run.elapsedMs)}</td></tr>`;
+  }<td class="num">${planned ? "" : formatDuration(run.elapsedMs)}</td></tr>`;
 }
 
 function renderList(title: string, lines: readonly string[], tone: string): string {

@@ -7,6 +7,7 @@ import {
   findRegisterAnomalies,
   type Verdict,
 } from "../../checker/mod.ts";
+import { formatInstant } from "../base/numbers.ts";
 import { formatSides } from "../base/sides.ts";
 import { type CheckResult, isViolation } from "./check.ts";
 import { shortInput, shortOutput } from "../report/format_call.ts";
@@ -228,7 +229,7 @@ function describeCounterexample(
       ? "non-serializable transaction"
       : "non-linearizable write",
     message: `${shortInput(call.input)} returned ${shortOutput(call) || "its result"} on ` +
-      `${call.node} at ${((call.doneMs ?? call.atMs) / 1000).toFixed(3)} s, which no order of ` +
+      `${call.node} at ${formatInstant(call.doneMs ?? call.atMs)}, which no order of ` +
       "the calls before it explains",
     calls: [call.call],
     isVague: true,
@@ -280,7 +281,7 @@ function listExamples(
     // Each example numbers its transactions from T1. The report lists only those of the first.
     const starts = (one.evidence && n > 0 ? one.calls : []).flatMap((place, i) => {
       const call = byPlace.get(place);
-      return call === undefined ? [] : `T${i + 1} began at ${(call.atMs / 1000).toFixed(3)} s`;
+      return call === undefined ? [] : `T${i + 1} began at ${formatInstant(call.atMs)}`;
     });
     return `${formatAnomaly(one)}${starts.length === 0 ? "" : ` (${starts.join(", ")})`}.`;
   });

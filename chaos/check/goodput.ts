@@ -1,7 +1,7 @@
 // Judges the goodput around the overload faults. A collapse that outlasts its trigger is a
 // metastable failure.
 
-import { number, seconds } from "../base/numbers.ts";
+import { formatDuration, number } from "../base/numbers.ts";
 import { OVERLOAD_NEMESES } from "../nemeses/overload.ts";
 import type { Fault, Goodput, Statistic } from "../types.ts";
 import type { RecordedCall, Violation } from "../workloads/types.ts";
@@ -20,7 +20,9 @@ function describe({ before, during, after, afterMs, factor }: Goodput): string {
   return `the goodput was ${number(before)}/s before a spike of ${
     number(factor)
   } times the load, ` +
-    `${number(during)}/s during it, and ${number(after)}/s after ${seconds(afterMs)} at the ` +
+    `${number(during)}/s during it, and ${number(after)}/s after ${
+      formatDuration(afterMs)
+    } at the ` +
     "earlier load";
 }
 

@@ -3,6 +3,7 @@
 // fsync errors.
 
 import * as fs from "node:fs";
+import { sleep } from "../base/sleep.ts";
 import { assert } from "../../src/base/assert.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../../src/platform/ports.ts";
 import type { Machine } from "./control_file.ts";
@@ -146,7 +147,7 @@ export class FaultyDisk implements Disk {
     const { syncDelayMs = 0 } = this.machine.settings;
     if (syncDelayMs <= 0) return;
     this.machine.delayedSyncs++;
-    await new Promise((resolve) => setTimeout(resolve, syncDelayMs));
+    await sleep(syncDelayMs);
     this.failSync(path);
   }
 

@@ -5,7 +5,7 @@ import type { TxnOutput } from "../../checker/mod.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { BANK_TOTAL } from "../workloads/bank.ts";
 import type { RecordedCall } from "../workloads/types.ts";
-import { number, seconds } from "../base/numbers.ts";
+import { formatDuration, number } from "../base/numbers.ts";
 import { labelPauses } from "./figures.ts";
 import { escapeHtml } from "./html.ts";
 
@@ -56,7 +56,7 @@ function chart(
     `height="${height}" fill="var(--dim)" opacity=".14"><title>${label}</title></rect>`
   );
   const ticks = [0, 0.25, 0.5, 0.75, 1].map((share) => share * record.elapsedMs)
-    .map((atMs) => label(xOf(record, atMs), height + 16, seconds(atMs), "middle"));
+    .map((atMs) => label(xOf(record, atMs), height + 16, formatDuration(atMs), "middle"));
   return `<h2>${title}</h2>\n<p class="lead">${lead}</p>
 <div class="card"><svg id="${id}" role="img" aria-label="${title}" viewBox="0 0 ${WIDTH} ${
   height + AXIS_HEIGHT

@@ -6,7 +6,7 @@ import type { CheckResult } from "../check/check.ts";
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { counted, number, seconds } from "../base/numbers.ts";
+import { counted, formatDuration } from "../base/numbers.ts";
 
 export interface CounterexampleRow {
   readonly atMs: number;
@@ -36,10 +36,6 @@ function findCounterexample(
   const { operations: ids, blocked } = verdict.counterexample;
   const toCall = (id: number) => operations[id]?.call ?? NaN;
   return { calls: ids.map(toCall), blocked: toCall(blocked) };
-}
-
-function duration(ms: number): string {
-  return ms < 100 ? `${number(Math.max(ms, 1))} ms` : seconds(ms);
 }
 
 function faultsDuring(call: RecordedCall, faults: readonly Fault[]): string {
@@ -82,7 +78,9 @@ export function buildCounterexampleTable(
         : call.outcome?.type !== "ok"
         ? "may or may not have taken effect"
         : call.doneMs! <= wrong.atMs
-        ? `completed ${duration(wrong.atMs - call.doneMs!)} before the impossible call started`
+        ? `completed ${
+          formatDuration(wrong.atMs - call.doneMs!)
+        } before the impossible call started`
         : call.atMs > wrong.doneMs!
         ? "started after the impossible call"
         : "concurrent with the impossible call",

@@ -2,7 +2,7 @@
 // label.
 
 import { listLeaderChanges } from "../base/leader_observer.ts";
-import { number, quantile, seconds } from "../base/numbers.ts";
+import { formatDuration, number, quantile } from "../base/numbers.ts";
 import { listOutages, listPauses, measureCalledMs, type Period } from "../check/outages.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
@@ -33,19 +33,12 @@ export function labelPauses(
   });
 }
 
-function milliseconds(value: number): string {
-  if (Number.isNaN(value)) return "–";
-  return value < 10
-    ? `${value.toFixed(1)} ms`
-    : value < 9950
-    ? `${number(value)} ms`
-    : seconds(value);
-}
-
 export function computeFigures(record: RunRecord, pauses: readonly Period[]): Statistic[] {
   const { calls, elapsedMs, elections, faults, leadersOf } = record;
   const took = calls.filter(({ outcome }) => outcome?.type === "ok")
     .map(({ atMs, doneMs }) => doneMs! - atMs).sort((a, b) => a - b);
+  const formatLatency = (share: number) =>
+    took.length === 0 ? "–" : formatDuration(quantile(took, share));
   const failedCount = calls.filter(({ outcome }) => outcome?.type === "fail").length;
   const calledMs = measureCalledMs({ atMs: 0, untilMs: elapsedMs }, pauses);
   const outage = listOutages(calls, elapsedMs, pauses)
@@ -61,17 +54,17 @@ export function computeFigures(record: RunRecord, pauses: readonly Period[]): St
     {
       label: "throughput",
       value: `${number(1000 * took.length / Math.max(calledMs, 1))}/s`,
-      note: `successful, in ${seconds(calledMs)} of calls`,
+      note: `successful, in ${formatDuration(calledMs)} of calls`,
     },
     {
       label: "median latency",
-      value: milliseconds(quantile(took, 0.5)),
-      note: `p99 ${milliseconds(quantile(took, 0.99))} · max ${milliseconds(took.at(-1) ?? NaN)}`,
+      value: formatLatency(0.5),
+      note: `p99 ${formatLatency(0.99)} · max ${formatLatency(1)}`,
     },
     {
       label: "longest outage",
-      value: seconds(outage.lengthMs),
-      note: `of calls without a success, from ${seconds(outage.atMs)}`,
+      value: formatDuration(outage.lengthMs),
+      note: `of calls without a success, from ${formatDuration(outage.atMs)}`,
     },
     {
       label: "faults",

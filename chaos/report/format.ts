@@ -6,7 +6,7 @@ import { isModulePath } from "../systems/capabilities.ts";
 import type { Fault } from "../types.ts";
 import type { Valid } from "../check/verdict.ts";
 import type { RunRecord } from "../check/run_record.ts";
-import { counted, seconds } from "../base/numbers.ts";
+import { counted, formatDuration } from "../base/numbers.ts";
 
 /** Formats a list as "a, b and c". */
 export function listed(items: readonly string[]): string {
@@ -74,7 +74,7 @@ export function formatVerdict(record: RunRecord, { isBrief = false } = {}): stri
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
   const what =
     `${counted(calls.length, "operation")} of ${listed(options.workload.split("+"))} by ` +
-    `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
+    `${counted(options.concurrency, "client")} in ${formatDuration(elapsedMs)}`;
   const property = CHECKED_PROPERTIES[options.workload] ??
     (isModulePath(options.workload) ? "correct" : "linearizable");
   if (valid === false) {

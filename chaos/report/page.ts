@@ -12,10 +12,11 @@ import { drawThroughput } from "./script/throughput.ts";
 import { drawLine, findLeftEdge, makeFrame, niceStep, timeText } from "./script/frame.ts";
 import { callNear, describeAt } from "./script/tooltips.ts";
 import { startReport } from "./script/start.ts";
-import { seconds } from "../base/numbers.ts";
+import { formatDuration, quantile } from "../base/numbers.ts";
 
 /** Functions whose source text is embedded in the page. They may refer only to each other. */
 const SCRIPTS = [
+  quantile,
   niceStep,
   timeText,
   drawLine,
@@ -139,10 +140,10 @@ function proof(data: ReportData, checkerPage: string | undefined): string {
 function faults(data: ReportData): string {
   if (data.faults.length === 0) return "";
   const rows = data.faults.map(({ kind, targets, from, to, bit, detail }) =>
-    `<tr><td class="num">${seconds(from)}</td><td class="nowrap"><b>${
+    `<tr><td class="num">${formatDuration(from)}</td><td class="nowrap"><b>${
       escapeHtml(kind)
     }</b></td><td>${escapeHtml(targets.join(", "))}</td><td class="num">${
-      seconds(to - from)
+      formatDuration(to - from)
     }</td><td><span class="mark ${bit ? "held" : "unknown"}">${sign(bit ? "held" : "unknown")}${
       bit ? "took effect" : "had no effect"
     }</span></td><td>${escapeHtml(detail)}</td></tr>`

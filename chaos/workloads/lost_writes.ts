@@ -7,6 +7,7 @@
 // value certainly precedes it: the register is empty, the writing transaction read that value, or
 // the node that acknowledged the write had already returned or acknowledged that value.
 
+import { formatInstant } from "../base/numbers.ts";
 import type { Json } from "../../checker/mod.ts";
 import type { Conclusion, RecordedCall, RecordedRun, Violation, WorkloadRun } from "./types.ts";
 
@@ -78,8 +79,8 @@ export function findLostWrites(
     const write = f === "append" ? `append ${value} to ${key}` : `write ${key}=${value}`;
     return [{
       anomaly: "lost write",
-      message: `${write} was acknowledged by ${call.node} at ${(call.doneMs! / 1000).toFixed(3)} ` +
-        `s, but all ${finals.length} final reads miss it`,
+      message: `${write} was acknowledged by ${call.node} at ${formatInstant(call.doneMs!)}` +
+        `, but all ${finals.length} final reads miss it`,
       calls: [call.call, finals.at(-1)!.call.call],
       count: lost.length,
     }];

@@ -2,6 +2,7 @@
 // Latency chart of the report: a scatter plot of all calls on a logarithmic scale, with quantile
 // lines. Embedded in the page as source text.
 
+import { quantile } from "../../base/numbers.ts";
 import { drawLine, makeFrame, type Shown } from "./frame.ts";
 
 /** Positions of the drawn points, for tooltips. */
@@ -27,8 +28,7 @@ export function quantilesOf(
   return buckets.flatMap((bucket, w) => {
     if (bucket.length < 4) return [];
     bucket.sort((a, b) => a - b);
-    const of = (share: number) =>
-      bucket[Math.min(bucket.length - 1, Math.floor(share * bucket.length))]!;
+    const of = (share: number) => quantile(bucket, share);
     return [[view.from + (w + 0.5) * lengthMs, of(0.5), of(0.95), of(0.99)]];
   });
 }

@@ -2,6 +2,7 @@
 // client may have a helper of its own that is called `transact`, `lock` or `watch`. A module either
 // declares its interfaces, or each of these methods must pass one trial call.
 
+import { sleep } from "../../base/sleep.ts";
 import type { Client, Interface } from "../../system_module.ts";
 
 const TRIAL_KEY = "interface-trial";
@@ -48,7 +49,7 @@ async function passesTrial(client: Client, name: keyof typeof TRIALS): Promise<b
     clearTimeout(timer);
     abort.abort();
     if (typeof passed === "boolean" || attempt === ATTEMPTS_MAX) return passed === true;
-    await new Promise((resolve) => setTimeout(resolve, ATTEMPT_PAUSE_MS));
+    await sleep(ATTEMPT_PAUSE_MS);
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
-import { until } from "../../base/sleep.ts";
+import { sleep, until } from "../../base/sleep.ts";
 import type { Command, NodeControl } from "../node_process.ts";
 import { hasProc } from "../process_table.ts";
 import { BoundedLog } from "./log.ts";
@@ -123,7 +123,7 @@ export class ProgramProcess implements NodeControl {
    */
   async #outlived(code: number): Promise<number> {
     while (code === 0 && !this.#requested && this.#tree.alive) {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
     if (!this.#requested) await this.#tree.kill().catch(() => {});
     return code;

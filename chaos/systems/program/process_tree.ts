@@ -7,6 +7,7 @@
 // parent exits between two scans.
 
 import process from "node:process";
+import { sleep } from "../../base/sleep.ts";
 import { hasProc, listProcesses, type ProcessInfo } from "../process_table.ts";
 
 /** Name of the environment variable that marks a program's processes. */
@@ -96,7 +97,7 @@ export class ProcessTree {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       this.signal("SIGKILL");
       if (!this.alive) return;
-      await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
+      await sleep(ROUND_MS);
     }
     throw new Error(`Cannot kill the processes ${this.scan().map(({ pid }) => pid).join(", ")}`);
   }

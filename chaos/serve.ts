@@ -3,13 +3,14 @@
 
 import "../src/require_deno.ts";
 import { parseArgs } from "node:util";
-import { type Campaign, decideCampaign, isFinished } from "./campaign/campaign.ts";
+import { type Campaign, isFinished } from "./campaign/campaign.ts";
+import { decideCampaign } from "./campaign/verdict.ts";
 import { loadCampaign } from "./campaign/folder.ts";
 import { nemesesText } from "./options.ts";
 import type { Valid } from "./check/verdict.ts";
-import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
+import { type Content, htmlPage, markup, renderMark, renderMasthead } from "./report/html.ts";
 import { counted, formatDuration, number } from "./base/numbers.ts";
-import { verdictWord } from "./report/format.ts";
+import { formatDate, verdictWord } from "./report/format.ts";
 import type { RunResults } from "./check/run_record.ts";
 
 const HELP = `Serves the reports of the chaos runner.
@@ -87,44 +88,34 @@ function reportsIn(root: string): Listed[] {
   return found.sort((a, b) => b.modified.getTime() - a.modified.getTime());
 }
 
-function renderRow({ path, results, campaign, modified }: Listed): string {
-  const href = `${encodeURIComponent(path)}/index.html`;
-  const when = modified.toISOString().slice(0, 16).replace("T", " ");
-  if (results === undefined) {
-    if (campaign === undefined) return "";
-    const tone = verdictWord(campaign.valid).toLowerCase();
-    return `<tr><td><span class="mark ${tone}">${
-      sign(tone)
-    }${tone}</span></td><td><a href="${href}">${
-      escapeHtml(path)
-    }</a></td><td colspan="2">campaign, ${campaign.done} of ${
-      counted(campaign.planned, "run")
-    }</td><td class="num">${number(campaign.ok)}</td><td></td><td class="nowrap">${when}</td></tr>`;
-  }
-  const tone = verdictWord(results.valid).toLowerCase();
-  const { options, counts } = results;
-  return `<tr><td><span class="mark ${tone}">${
-    sign(tone)
-  }${tone}</span></td><td><a href="${href}">${escapeHtml(path)}</a></td><td>${
-    escapeHtml(options.workload)
-  }</td><td>${escapeHtml(nemesesText(options.nemeses))}</td><td class="num">${
-    number(counts.ok)
-  }</td><td class="num">${
-    formatDuration(results.elapsedMs)
-  }</td><td class="nowrap">${when}</td></tr>`;
+function renderRow({ path, results, campaign, modified }: Listed): Content {
+  const { valid } = results ?? campaign ?? {};
+  if (valid === undefined) return "";
+  const tone = verdictWord(valid).toLowerCase();
+  const cells = results === undefined
+    ? markup`<td colspan="2">campaign, ${campaign!.done} of ${
+      counted(campaign!.planned, "run")
+    }</td>
+<td class="num">${number(campaign!.ok)}</td><td></td>`
+    : markup`<td>${results.options.workload}</td><td>${nemesesText(results.options.nemeses)}</td>
+<td class="num">${number(results.counts.ok)}</td><td class="num">${
+  formatDuration(results.elapsedMs)
+}</td>`;
+  const link = markup`<a href="${encodeURIComponent(path)}/index.html">${path}</a>`;
+  return markup`<tr><td>${renderMark(tone, tone)}</td><td>${link}</td>${cells}
+<td class="nowrap">${formatDate(modified.toISOString())}</td></tr>`;
 }
 
 /** Returns the HTML index of the reports in `root`. */
 export function listPage(root: string): string {
-  const reports = reportsIn(root);
-  const rows = reports.map(renderRow).join("\n");
-  const body = reports.length === 0
-    ? `<p class="sub">No reports yet. Run <code>deno task chaos</code> to create one.</p>`
-    : `<div class="card scroll" style="margin-top:26px"><table><thead><tr><th>Verdict</th><th>Report</th><th>Workload</th>
+  const rows = reportsIn(root).map(renderRow);
+  const body = rows.length === 0
+    ? markup`<p class="sub">No reports yet. The command <code>chaos</code> creates them.</p>`
+    : markup`<div class="card scroll" style="margin-top:26px"><table><thead><tr><th>Verdict</th><th>Report</th><th>Workload</th>
 <th>Nemesis</th><th class="num">OK</th><th class="num">Time</th><th>Created</th></tr></thead><tbody>${rows}</tbody></table></div>`;
   return htmlPage(
     "Chaos reports",
-    `<header><div class="over">${LOGO}<span>Pontoon chaos runner</span></div><h1>Reports</h1></header>\n${body}`,
+    markup`<header>${renderMasthead()}<h1>Reports</h1></header>\n${body}`,
   );
 }
 

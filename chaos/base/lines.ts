@@ -2,6 +2,10 @@
 
 const PIECE_BYTES = 1 << 16;
 
+export function isDiskFull(cause: unknown): boolean {
+  return ["ENOSPC", "EDQUOT"].includes(Object(cause).code);
+}
+
 /** Yields the lines of a file that are not empty. */
 export function* readLines(path: string): Generator<string> {
   using file = Deno.openSync(path);
@@ -16,11 +20,15 @@ export function* readLines(path: string): Generator<string> {
   if (rest !== "") yield rest;
 }
 
-/** A buffered writer. It flushes in pieces, so that most lines survive if the runner is killed. */
-export class LineWriter {
+/**
+ * A buffered writer. It flushes in pieces, so that most lines survive if the runner is killed. It keeps
+ * the pieces that a full disk rejects, and only `flush` reports that error.
+ */
+export class LineWriter implements Disposable {
   readonly path: string;
   readonly #file: Deno.FsFile;
   readonly #encoder = new TextEncoder();
+  readonly #unwritten: Uint8Array[] = [];
   #pending: string[] = [];
   #pendingCharacters = 0;
 
@@ -29,30 +37,40 @@ export class LineWriter {
     this.#file = Deno.openSync(path, { write: true, create: true, truncate: true });
   }
 
-  write(line: string): void {
+  /** Appends a line. Returns false if the disk has rejected a piece. */
+  write(line: string): boolean {
     this.#pending.push(line, "\n");
     this.#pendingCharacters += line.length;
-    if (this.#pendingCharacters >= PIECE_BYTES) this.flush();
+    return this.#pendingCharacters < PIECE_BYTES || this.tryFlush();
+  }
+
+  tryFlush(): boolean {
+    try {
+      this.flush();
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   flush(): void {
-    const bytes = this.#encoder.encode(this.#pending.join(""));
+    const unwritten = this.#unwritten;
+    unwritten.push(this.#encoder.encode(this.#pending.join("")));
     this.#pending = [];
     this.#pendingCharacters = 0;
-    for (let at = 0; at < bytes.length;) at += this.#file.writeSync(bytes.subarray(at));
+    while (unwritten.length > 0) {
+      if (unwritten[0]!.length === 0) unwritten.shift();
+      else unwritten[0] = unwritten[0]!.subarray(this.#file.writeSync(unwritten[0]!));
+    }
   }
 
-  close(): void {
-    this.flush();
+  [Symbol.dispose](): void {
     this.#file.close();
   }
 }
 
 export function writeLines(path: string, lines: Iterable<string>): void {
-  const writer = new LineWriter(path);
-  try {
-    for (const line of lines) writer.write(line);
-  } finally {
-    writer.close();
-  }
+  using writer = new LineWriter(path);
+  for (const line of lines) if (!writer.write(line)) writer.flush();
+  writer.flush();
 }

@@ -3,6 +3,7 @@
 //
 // A hidden value becomes a variable that the runner itself expands (see `shell_split.ts`), even inside
 // the quotes of `sh -c`. The command then repeats the run, or fails because the variable is not set.
+// A program may quote such a value in an error, so the process also remembers the values themselves.
 
 import { shellQuote } from "../../src/base/shell_quote.ts";
 import { readVariable } from "./environment.ts";
@@ -61,6 +62,8 @@ function quote(text: string): string {
 export class SecretHider {
   /** The hidden values, by their variable. */
   readonly #values = new Map<string, string>();
+  /** The value of each variable and secret flag, with its name, even if it only refers to another. */
+  readonly seen: [name: string, value: string][] = [];
 
   /** Replaces each `NAME=value` with `NAME=$NAME`, and `--token value` with `--token $TOKEN`. */
   hide(command: string): string {
@@ -96,7 +99,10 @@ export class SecretHider {
 
   #hideInScript(script: string): string {
     return script.replaceAll(SCRIPT_SECRET, (whole, name, flag, value: string) => {
-      if (COMPUTED.test(value) || HARMLESS.test(value)) return whole;
+      if (COMPUTED.test(value) || HARMLESS.test(value)) {
+        this.seen.push([name ?? flag, value.replaceAll(/["']/g, "")]);
+        return whole;
+      }
       // The value keeps its quotes, because the runner inserts it as text.
       const mark = /^['"]/.exec(value)?.[0] ?? (value.includes("\\") ? "'" : "");
       const variable = this.#hideValue(
@@ -108,6 +114,7 @@ export class SecretHider {
   }
 
   #hideValue(name: string, value: string): string {
+    this.seen.push([name, value]);
     if (value === "" || HARMLESS.test(value)) return value;
     for (let number = 1;; number++) {
       const variable = number === 1 ? name : `${name}_${number}`;
@@ -122,4 +129,73 @@ export class SecretHider {
 /** Returns one command without its secrets. */
 export function hideVariables(command: string): string {
   return new SecretHider().hide(command);
+}
+
+/** The names of variables and flags that certainly hold a secret. */
+const SECRET_NAME = /token|pass|secret|key|auth|credential/i;
+/**
+ * Least length of a value that is hidden in other text, by whether its name is a secret's. Shorter
+ * values, such as those of `DEBUG=1` or `LOG=info`, occur by chance.
+ */
+const CHARACTERS_MIN = { certain: 4, possible: 6 };
+/** Length from which the start of a certain secret is hidden too, because quotations are cut. */
+const START_CHARACTERS = 8;
+
+/** The secrets of this process's commands, each with the length of its start that gives it away. */
+const secrets = new Map<string, number>();
+
+function expandVariables(text: string): string {
+  return text.replaceAll(
+    /\0(\w+)\0|\$\{?([A-Za-z_]\w*)\}?/g,
+    (whole, marked, name) => readVariable(marked ?? name) ?? whole,
+  );
+}
+
+function rememberValue(value: string, isCertain: boolean): void {
+  if (value.length < CHARACTERS_MIN[isCertain ? "certain" : "possible"]) return;
+  const encoded = encodeURIComponent(value.toWellFormed());
+  for (const form of [value, JSON.stringify(value).slice(1, -1), encoded]) {
+    const telling = Math.min(form.length, isCertain ? START_CHARACTERS : Infinity);
+    secrets.set(form, Math.min(telling, secrets.get(form) ?? Infinity));
+  }
+}
+
+/** Makes `hideSecrets` hide the values that a report would hide in `commands`. */
+export function rememberSecrets(commands: readonly string[]): void {
+  const hider = new SecretHider();
+  for (const command of commands) {
+    hider.hide(command);
+    const expanded = expandVariables(command);
+    for (const pattern of [URL_PASSWORD, QUERY_PASSWORD]) {
+      for (const [whole, start] of expanded.matchAll(pattern)) {
+        rememberValue(whole.slice(start!.length).replace(/@$/, ""), true);
+      }
+    }
+  }
+  for (const [name, value] of hider.seen) {
+    for (const form of [value, expandVariables(value)]) {
+      const isReference = /^\$\{?\w+\}?$/.test(form) || HARMLESS.test(form);
+      if (!isReference) rememberValue(form, SECRET_NAME.test(name));
+    }
+  }
+}
+
+/** Hides the remembered secrets and all passwords of URLs in an error, a log or other free text. */
+export function hideSecrets(text: string): string {
+  const ranges: [from: number, to: number][] = [];
+  for (const [secret, telling] of secrets) {
+    const start = secret.slice(0, telling);
+    for (let from = text.indexOf(start); from >= 0; from = text.indexOf(start, from + telling)) {
+      let to = from + telling;
+      while (to < text.length && text[to] === secret[to - from]) to++;
+      ranges.push([from, to]);
+    }
+  }
+  // Two secrets may overlap, as tokens with the same prefix do.
+  let [hidden, end] = ["", 0];
+  for (const [from, to] of ranges.sort(([a], [b]) => a - b)) {
+    if (from >= end) hidden += `${text.slice(end, from)}***`;
+    end = Math.max(end, to);
+  }
+  return hidePasswords(hidden + text.slice(end));
 }

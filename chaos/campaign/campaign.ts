@@ -1,18 +1,30 @@
-// The state of a campaign, which is a sequence of chaos runs, and the rule for its verdict.
+// The state of a campaign, which is a sequence of chaos runs.
 //
 // Every command line is a plan for a campaign: a single run, a list of workloads and nemeses, the
 // default series, or the search of `--shrink`. The plan has steps, and each run is an attempt at one
 // step. The state is plain data, so that an interrupted campaign can be resumed from a file.
 
 import { hidePasswords } from "../base/secrets.ts";
-import { BYPASS_CHECK } from "../check/bypass.ts";
-import { CLIENT_BYPASS_CHECK } from "../check/client_bypass.ts";
 import type { RunResults } from "../check/run_record.ts";
-import type { Valid } from "../check/verdict.ts";
-import { hideEnvironment, type RunOptions } from "../options.ts";
+import { hideEnvironment, nameSystem, type RunOptions } from "../options.ts";
 import type { Feature } from "../types.ts";
-import type { Baseline } from "./baseline.ts";
+import type { FindingName } from "./finding_name.ts";
 import type { SeriesPlan } from "./series.ts";
+
+/** A finding of an earlier campaign of the same system. */
+export interface KnownFinding extends Omit<FindingName, "system"> {
+  /** The combinations of nemeses under which it was found. */
+  readonly nemeses: readonly string[];
+  /** The start of the last campaign that found it. */
+  readonly lastSeenAt?: string | undefined;
+}
+
+/** What a campaign keeps of the earlier campaigns that `--against` names. */
+export interface Baseline {
+  /** The folder of the latest of them. */
+  readonly dir: string;
+  readonly findings: readonly KnownFinding[];
+}
 
 /** Contents of `campaign.json`, except for the runs' `results`. */
 export interface Campaign {
@@ -24,6 +36,8 @@ export interface Campaign {
   readonly byOffers?: boolean;
   /** Features of the system, once they are known. */
   offers?: readonly Feature[];
+  /** Features whose probes have only been rejected or timed out. Each run probes them again. */
+  undecided?: readonly Feature[];
   /** The command line, without its secrets. */
   readonly command?: string;
   readonly startedAt?: string;
@@ -37,8 +51,11 @@ export interface Campaign {
   readonly series?: SeriesPlan;
   /** The anomaly to repeat, if the runs try subsets of the first run's faults. */
   readonly shrinks?: string;
-  /** The findings of the campaign that `--against` names. */
+  /** The workload in which the report had that anomaly. */
+  readonly shrinksIn?: string;
   baseline?: Baseline;
+  /** The file of `--accept`, and its entries for the campaign's system. */
+  accepted?: { readonly file: string; readonly findings: readonly FindingName[] };
   /** Sentences about what the campaign does not test. */
   notes?: string[];
   /** True once no run is left to start or to resume. */
@@ -55,6 +72,8 @@ export interface PlannedRun {
   readonly round?: number;
   /** True for the second, longer attempt after a run that observed too little. */
   readonly isRetry?: boolean;
+  /** True if the step has gained a workload since this attempt, and so must hold again. */
+  isSuperseded?: boolean;
   /** Reason why the run does not take place. */
   skipped?: string;
   /** True if the run's step is impossible with this system or machine, and so need not hold. */
@@ -70,30 +89,29 @@ export interface PlannedRun {
 
 export type FinishedRun = PlannedRun & { readonly results: RunResults };
 
-const CANARY_TIME_LIMIT_MS = 6000;
 const CANARY_STEP = -1;
 
-/** Plans a short run of a buggy system, with the nemesis that exposes its bug. */
-function planCanary(system: string, options: RunOptions): PlannedRun {
-  const { ready: _1, leader: _2, maelstrom: _3, consistency: _4, faults: _5, ...paced } = options;
-  const { faultMs: _6, quietMs: _7, schedule: _8, availability: _9, partitions: _10, ...rest } =
-    paced;
-  const { readReplicas: _11, choosesWorkloads: _12, settings: _13, ...placed } = rest;
-  const { sites: _14, edges: _15, ...own } = placed;
+/**
+ * Plans a short run of a buggy system, with the load and the nemesis that expose its bug. The canary
+ * tests the runner, so it takes only the seed from the user.
+ */
+function planCanary(system: string, seed: number): PlannedRun {
   return {
     isCanary: true,
     step: CANARY_STEP,
     options: {
-      ...own,
       system,
+      seed,
       workload: "register",
       nemeses: system === "wrong-unsynced" ? ["kill-all"] : [],
       nodes: 3,
-      rate: Math.max(options.rate, 200),
+      concurrency: 10,
+      keys: 5,
+      rate: 300,
+      clients: "mixed",
       net: "proxy",
       expect: [],
-      clients: "mixed",
-      timeLimitMs: CANARY_TIME_LIMIT_MS,
+      timeLimitMs: 6000,
     },
   };
 }
@@ -110,12 +128,12 @@ export function planCampaign(
   canary: string,
   settings: Omit<Campaign, "version" | "seed" | "runs"> = {},
 ): Campaign {
-  const canaries = canary === "none" ? [] : [planCanary(canary, runs[0]!)];
+  const canaries = canary === "none" ? [] : [planCanary(canary, seed)];
   return { version: 1, seed, ...settings, runs: [...canaries, ...planSteps(runs)] };
 }
 
 /** Returns the campaign without the secrets in its commands and URLs. */
-export function hideSecrets(campaign: Campaign): Campaign {
+export function hidePlanSecrets(campaign: Campaign): Campaign {
   const { series } = campaign;
   const hidden: Campaign = {
     ...campaign,
@@ -148,55 +166,11 @@ export function listWorkloads(runs: readonly Pick<RunOptions, "workload">[]): st
   return [...new Set(runs.flatMap(({ workload }) => workload.split("+")))];
 }
 
-/** Returns whether the run had the expected result: a violation for a canary, otherwise a pass. */
-export function hadExpectedResult({ isCanary, results }: PlannedRun): boolean {
-  return results?.valid === !isCanary;
+/** Returns the first attempt at each step, from which a budget plans the others. */
+export function listSteps({ runs }: Campaign): PlannedRun[] {
+  return runs.filter((run) => !run.isCanary && !run.round && !run.isRetry && !run.isSuperseded);
 }
 
-/** Returns whether a run saw something go wrong, which no other run can make up for. */
-export function hasSymptom({ problem, crashed, gates }: RunResults): boolean {
-  return problem !== undefined || crashed === true ||
-    gates.some(({ name, passed, isSymptom }) => !passed && (isSymptom || name === BYPASS_CHECK));
-}
-
-function avoidsClientProxy({ results }: FinishedRun): boolean {
-  return results.gates.some(({ name }) => name === CLIENT_BYPASS_CHECK);
-}
-
-/**
- * Returns the runs that keep a campaign without a violation from holding: each run with a symptom,
- * and one attempt at each feasible step that has not been tested with the expected result.
- */
-export function listDoubts({ runs }: Campaign): PlannedRun[] {
-  return [...Map.groupBy(runs, ({ step }) => step).values()].flatMap((attempts) => {
-    const feasible = attempts.filter(({ isInfeasible }) => !isInfeasible);
-    const alarming = feasible.filter(isFinished)
-      .filter(({ results }) => results.valid === "unknown" && hasSymptom(results));
-    if (alarming.length > 0) return alarming;
-    if (feasible.length < attempts.length) return [];
-    // The other attempts avoided the proxy too, even if they made too few writes to prove it.
-    const bypassing = attempts.filter(isFinished).findLast(avoidsClientProxy);
-    if (bypassing !== undefined) return [bypassing];
-    if (attempts.some(hadExpectedResult)) return [];
-    return [attempts.findLast(isFinished) ?? attempts[0]!];
-  });
-}
-
-/** Returns whether a run found `anomaly`. */
-export function hasAnomaly({ results }: FinishedRun, anomaly: string): boolean {
-  return results.valid === false && Object.hasOwn(results.anomalies?.counts ?? {}, anomaly);
-}
-
-/** Combines the verdicts of all runs. A violation always decides. */
-export function decideCampaign(campaign: Campaign): Valid {
-  const { shrinks, runs } = campaign;
-  const finished = listFinished(campaign);
-  // A search that fails to repeat a violation has not shown that the system is correct.
-  if (shrinks !== undefined) {
-    return finished.some((run) => hasAnomaly(run, shrinks)) ? false : "unknown";
-  }
-  if (finished.some(({ results }) => results.valid === false)) return false;
-  const isComplete = campaign.isFinished && !runs.some(isPending) &&
-    finished.some(hadExpectedResult);
-  return isComplete && listDoubts(campaign).length === 0 ? true : "unknown";
+export function nameTestedSystem({ runs }: Campaign): string {
+  return nameSystem(runs.find(({ isCanary }) => !isCanary)!.options);
 }

@@ -1,22 +1,34 @@
 // Groups the violations of a campaign into findings, one for each anomaly and workload, and compares
-// them with the findings of an earlier campaign.
+// them with the findings of earlier campaigns.
 
 import { normalize } from "node:path";
 import { counted } from "../base/numbers.ts";
-import { type AnomalyKind, UNNAMED } from "../check/anomalies.ts";
-import type { RunResults } from "../check/run_record.ts";
 import { nemesesText } from "../options.ts";
-import { type Campaign, type FinishedRun, listFinished, listWorkloads } from "./campaign.ts";
+import {
+  type Campaign,
+  type FinishedRun,
+  type KnownFinding,
+  nameTestedSystem,
+} from "./campaign.ts";
+import {
+  couldShow,
+  type Evidence,
+  type FoundAnomaly,
+  shows,
+  weighRun,
+  weighRuns,
+} from "./evidence.ts";
+import { type FindingName, isSameFinding } from "./finding_name.ts";
 
 /** An entry of `findings` in `findings.json`. */
-export interface Finding {
-  readonly anomaly: string;
-  readonly workload: string;
+export interface Finding extends FindingName {
+  /** True if `--accept` lists it. */
+  readonly isAccepted: boolean;
   /** The result of `--against`. */
   readonly status?: "new" | "seen again";
   /** Number of runs that found it. */
   readonly runs: number;
-  /** Number of runs of its workload. */
+  /** Number of runs that could have shown it. */
   readonly of: number;
   /** The same numbers for each combination of nemeses under which it was found. */
   readonly faults: readonly { nemeses: string; runs: number; of: number }[];
@@ -30,50 +42,20 @@ export interface Finding {
   readonly reports: readonly string[];
 }
 
-/** A finding of the earlier campaign that this one lacks. */
-export interface AbsentFinding extends Pick<Finding, "anomaly" | "workload"> {
+/** A finding of an earlier campaign that this one lacks. The next `--against` reads it too. */
+export interface AbsentFinding extends FindingName, KnownFinding {
   readonly status: "not seen";
-  /** Number of runs that reached a verdict on its workload. */
+  /** Number of runs that could have shown it. */
   readonly of: number;
   /** Number of those runs with the nemeses under which it was found. */
   readonly withItsFaults: number;
-}
-
-/** Returns the anomalies of a run by workload, with the main one first. */
-export function listAnomalyKinds(
-  { valid, anomalies, options, reason }: RunResults,
-): (AnomalyKind & { workload: string })[] {
-  if (valid !== false) return [];
-  const kinds: readonly AnomalyKind[] = anomalies?.kinds ??
-    Object.keys(anomalies?.counts ?? { [UNNAMED]: 1 }).map((anomaly) => ({
-      anomaly,
-      example: reason,
-    }));
-  return kinds.map((kind) => ({ ...kind, workload: kind.workload ?? options.workload }));
-}
-
-/** Identifies a finding, however the path of its workload is spelt. */
-function formatKey({ anomaly, workload }: Pick<Finding, "anomaly" | "workload">): string {
-  return JSON.stringify([anomaly, normalize(workload)]);
-}
-
-/** Returns whether `names` has one of the workloads that are joined in `workload`. */
-function includesWorkload(names: readonly string[], workload: string): boolean {
-  const wanted = workload.split("+").map(normalize);
-  return names.some((name) => wanted.includes(normalize(name)));
-}
-
-function listRunsOf(campaign: Campaign, workload: string): FinishedRun[] {
-  return listFinished(campaign)
-    .filter(({ results }) => includesWorkload(listWorkloads([results.options]), workload));
 }
 
 function formatNemeses({ options }: FinishedRun): string {
   return nemesesText(options.nemeses);
 }
 
-interface Sighting extends AnomalyKind {
-  readonly workload: string;
+interface Sighting extends FoundAnomaly {
   readonly run: FinishedRun;
   /** True if the anomaly heads the run's report. */
   readonly isMain: boolean;
@@ -87,14 +69,20 @@ function compareClarity(a: Sighting, b: Sighting): number {
     a.run.results.counts.ok - b.run.results.counts.ok;
 }
 
-function describeFinding(campaign: Campaign, sightings: readonly Sighting[]): Finding {
+function describeFinding(
+  campaign: Campaign,
+  weighed: readonly Evidence[],
+  sightings: readonly Sighting[],
+): Finding {
   const clearest = sightings.toSorted(compareClarity)[0]!;
-  const { anomaly, workload, example, run } = clearest;
-  const tried = listRunsOf(campaign, workload);
-  const isKnown = campaign.baseline?.findings.some((old) => formatKey(old) === formatKey(clearest));
+  const { anomaly, workload, isAccepted, example, run } = clearest;
+  const tried = weighed.filter((one) => couldShow(one, clearest)).map(({ run }) => run);
+  const isKnown = campaign.baseline?.findings.some((old) => isSameFinding(old, clearest));
   return {
-    anomaly,
+    system: nameTestedSystem(campaign),
     workload,
+    anomaly,
+    isAccepted,
     ...isKnown !== undefined && { status: isKnown ? "seen again" : "new" },
     runs: sightings.length,
     of: tried.length,
@@ -110,38 +98,50 @@ function describeFinding(campaign: Campaign, sightings: readonly Sighting[]): Fi
   };
 }
 
-/** Returns the findings. Those that head the most reports are first, and their side effects last. */
+/** Returns the findings. Those that head the most reports are first, and the accepted ones last. */
 export function listFindings(campaign: Campaign): Finding[] {
-  const sightings = listFinished(campaign).flatMap((run) =>
-    listAnomalyKinds(run.results).map((kind, i): Sighting => ({ ...kind, run, isMain: i === 0 }))
+  const weighed = weighRuns(campaign);
+  const sightings = weighed.flatMap(({ run, anomalies }) =>
+    anomalies.map((found, i): Sighting => ({ ...found, run, isMain: i === 0 }))
   );
+  const identify = ({ anomaly, workload }: Sighting) =>
+    JSON.stringify([anomaly.toLowerCase(), normalize(workload)]);
   const countMain = (group: readonly Sighting[]) => group.filter(({ isMain }) => isMain).length;
-  return [...Map.groupBy(sightings, formatKey).values()]
+  return [...Map.groupBy(sightings, identify).values()]
     .sort((a, b) => countMain(b) - countMain(a) || b.length - a.length)
-    .map((group) => describeFinding(campaign, group));
+    .map((group) => describeFinding(campaign, weighed, group))
+    .sort((a, b) => Number(a.isAccepted) - Number(b.isAccepted));
 }
 
 /** Returns whether `run`, which has just ended, has a finding that the campaign lacks. */
 export function hasNewFinding(campaign: Campaign, run: FinishedRun): boolean {
-  const known = new Set(
-    listFinished(campaign).flatMap(({ results }) => listAnomalyKinds(results)).map(formatKey),
-  );
-  return !run.isCanary && listAnomalyKinds(run.results).some((kind) => !known.has(formatKey(kind)));
+  const earlier = weighRuns(campaign);
+  return !run.isCanary &&
+    weighRun(campaign, run).anomalies.some((found) => !earlier.some((one) => shows(one, found)));
 }
 
-export function listAbsentFindings(
-  campaign: Campaign,
-  findings: readonly Finding[],
-): AbsentFinding[] {
-  const present = new Set(findings.map(formatKey));
-  return (campaign.baseline?.findings ?? []).filter((old) => !present.has(formatKey(old)))
-    .map(({ anomaly, workload, nemeses }) => {
-      // An inconclusive run may not have checked the workload at all.
-      const checked = listRunsOf(campaign, workload).filter(({ results }) =>
-        results.valid !== "unknown" || includesWorkload(results.passed ?? [], workload)
-      );
-      const withItsFaults = checked.filter((run) => nemeses.includes(formatNemeses(run))).length;
-      return { anomaly, workload, status: "not seen", of: checked.length, withItsFaults };
+/** Returns whether a run had all nemeses of a finding's run, or only some, as after `--shrink`. */
+function hasFaultsOf({ nemeses: own }: FinishedRun["options"], known: KnownFinding): boolean {
+  return known.nemeses.some((text) => {
+    const theirs = text === nemesesText([]) ? [] : text.split("+");
+    return theirs.every((name) => own.includes(name)) ||
+      own.length > 0 && own.every((name) => theirs.includes(name));
+  });
+}
+
+export function listAbsentFindings(campaign: Campaign): AbsentFinding[] {
+  const weighed = weighRuns(campaign);
+  return (campaign.baseline?.findings ?? [])
+    .filter((known) => !weighed.some((one) => shows(one, known)))
+    .map((known) => {
+      const tried = weighed.filter((one) => couldShow(one, known));
+      return {
+        system: nameTestedSystem(campaign),
+        ...known,
+        status: "not seen",
+        of: tried.length,
+        withItsFaults: tried.filter(({ run }) => hasFaultsOf(run.options, known)).length,
+      };
     });
 }
 
@@ -154,8 +154,14 @@ export function formatFinding({ anomaly, runs, of }: Finding): string {
   return `${formatAnomalyName(anomaly)}, in ${runs} of ${counted(of, "run")}`;
 }
 
-export function formatAbsentFinding({ anomaly, of, withItsFaults }: AbsentFinding): string {
-  const faults = withItsFaults < of ? `, ${withItsFaults} of them with its faults` : "";
+export function formatAbsentFinding(
+  { anomaly, of, withItsFaults, nemeses }: AbsentFinding,
+): string {
+  if (of === 0) return `${formatAnomalyName(anomaly)}, which no run could have shown`;
+  // Version 0.10.0 kept no nemeses for a finding that it had not seen.
+  const faults = withItsFaults < of && nemeses.length > 0
+    ? `, ${withItsFaults} of them with its faults`
+    : "";
   return `${formatAnomalyName(anomaly)}, not seen in ${counted(of, "run")}${faults}`;
 }
 

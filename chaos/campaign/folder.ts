@@ -1,19 +1,29 @@
 // Stores a campaign in its folder: `campaign.json` to resume it, `findings.json` and the overview.
 
-import { existsSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { existsSync, statSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { choosePrivateMode } from "../../src/platform/private_files.ts";
 import { hidePasswords } from "../base/secrets.ts";
 import type { RunResults } from "../check/run_record.ts";
 import { formatCommand, runName, type RunOptions } from "../options.ts";
-import { isViolationReport } from "../report/directory.ts";
-import { type Campaign, hideSecrets, isFinished, isPending, type PlannedRun } from "./campaign.ts";
-import type { Baseline } from "./baseline.ts";
-import { type Finding, listFindings } from "./findings.ts";
+import {
+  clearDirectory,
+  isViolationReport,
+  listContents,
+  lockDirectory,
+} from "../report/directory.ts";
+import {
+  type Campaign,
+  hidePlanSecrets,
+  isFinished,
+  isPending,
+  type PlannedRun,
+} from "./campaign.ts";
 import { overviewPage } from "./overview.ts";
 import { summarizeCampaign } from "./summary.ts";
 
 const PLAN_FILE = "campaign.json";
-const FINDINGS_FILE = "findings.json";
+export const FINDINGS_FILE = "findings.json";
 
 /** A run in `campaign.json`. Its verdict is kept there too, and overrides that of its report. */
 type SavedRun = Omit<PlannedRun, "results"> & {
@@ -35,7 +45,7 @@ export function describeUnreportedRun(
 }
 
 /** Returns the results in a run's directory, unless another run has written them. */
-export function readResults(dir: string, { path, startedAt }: SavedRun): RunResults | undefined {
+function readResults(dir: string, { path, startedAt }: SavedRun): RunResults | undefined {
   if (path === undefined) return undefined;
   try {
     const results: RunResults = JSON.parse(Deno.readTextFileSync(join(dir, path, "results.json")));
@@ -47,8 +57,9 @@ export function readResults(dir: string, { path, startedAt }: SavedRun): RunResu
 }
 
 /** Replaces a file in one step, so that a runner which is killed leaves the old or the new text. */
-function replaceFile(path: string, text: string): void {
-  Deno.writeTextFileSync(`${path}.tmp`, text);
+function replaceFile(path: string, text: string, newMode?: number): void {
+  const mode = statSync(path, { throwIfNoEntry: false })?.mode ?? newMode;
+  writeFileSync(`${path}.tmp`, text, { mode });
   Deno.renameSync(`${path}.tmp`, path);
 }
 
@@ -60,11 +71,12 @@ export function saveCampaign(campaign: Campaign, dir: string): void {
     const { valid, reason, crashed } = run.results;
     return { ...saved, verdict: { valid, reason, crashed } };
   });
-  const plan = campaign.isFinished ? hideSecrets({ ...campaign, runs }) : { ...campaign, runs };
+  const plan = campaign.isFinished ? hidePlanSecrets({ ...campaign, runs }) : { ...campaign, runs };
   const format = (value: unknown) => JSON.stringify(value, undefined, 2) + "\n";
   const summary = summarizeCampaign(campaign);
   Deno.mkdirSync(dir, { recursive: true });
-  replaceFile(`${dir}/${PLAN_FILE}`, format(plan));
+  const planPath = `${dir}/${PLAN_FILE}`;
+  replaceFile(planPath, format(plan), choosePrivateMode(planPath));
   replaceFile(`${dir}/${FINDINGS_FILE}`, hidePasswords(format(summary)));
   replaceFile(`${dir}/index.html`, hidePasswords(overviewPage(campaign, dir, summary)));
 }
@@ -101,7 +113,7 @@ export function loadCampaign(dir: string): Campaign {
   return { ...saved, runs, isFinished: isComplete };
 }
 
-function listFolders(dir: string): string[] {
+export function listFolders(dir: string): string[] {
   return [...Deno.readDirSync(dir)].filter((entry) => entry.isDirectory).map(({ name }) => name);
 }
 
@@ -118,51 +130,46 @@ function isWorthKeeping(dir: string): boolean {
 }
 
 /**
- * Makes room for a new campaign in `dir`. A violation may not recur, so a folder that has one is
- * moved to the first free name of `dir.2`, `dir.3` and so on, which is returned.
+ * Reserves a campaign's folder until the result is disposed of, or this process ends.
+ *
+ * @throws Error if another campaign is running in it
  */
-export function vacateFolder(dir: string): string | undefined {
-  if (!existsSync(dir)) return undefined;
-  if (!isWorthKeeping(dir)) return void Deno.removeSync(dir, { recursive: true });
-  let attempt = 2;
-  while (existsSync(`${dir}.${attempt}`)) attempt++;
-  Deno.renameSync(dir, `${dir}.${attempt}`);
-  return `${dir}.${attempt}`;
+export function claimFolder(dir: string): Disposable {
+  const lock = lockDirectory(dir);
+  if (lock !== undefined) return lock;
+  throw new Error(
+    `Cannot use ${dir}: another campaign is running in it. Wait for it, or give another --seed or --out`,
+  );
 }
 
-/** Returns the start and the findings of the campaign in `dir`, or undefined if it has none. */
-function readFindings(dir: string): (Baseline & { startedAt: string }) | undefined {
-  try {
-    const { findings, startedAt = "" }: { findings: Finding[]; startedAt?: string } =
-      existsSync(`${dir}/${FINDINGS_FILE}`)
-        ? JSON.parse(Deno.readTextFileSync(`${dir}/${FINDINGS_FILE}`))
-        : { findings: listFindings(loadCampaign(dir)) };
-    return {
-      dir,
-      startedAt: String(startedAt),
-      findings: findings.map(({ anomaly, workload, faults }) => ({
-        anomaly: String(anomaly),
-        workload: String(workload),
-        nemeses: faults.map(({ nemeses }) => String(nemeses)),
-      })),
-    };
-  } catch {
-    return undefined;
+/** Corrects the links and commands in the pages of a campaign that has moved from `from` to `to`. */
+function relocatePages(from: string, to: string): void {
+  const reported = loadCampaign(to).runs.filter((run) => readResults(to, run) !== undefined);
+  for (const folder of [to, ...reported.map(({ path }) => join(to, path!))]) {
+    const page = `${folder}/index.html`;
+    if (!existsSync(page)) continue;
+    const text = Deno.readTextFileSync(page);
+    replaceFile(page, text.replaceAll(`${basename(from)}/`, `${basename(to)}/`));
   }
 }
 
 /**
- * Reads the findings of the campaign in `dir`, or else of the latest campaign directly below `dir`.
- *
- * @param resumed the folder of the campaign that is being resumed, which is not its own baseline
+ * Empties `dir` for a new campaign. A violation may not recur, so contents that have one are moved to
+ * the first free name of `dir.2`, `dir.3` and so on, which is returned.
  */
-export function loadBaseline(dir: string, resumed?: string): Baseline | undefined {
-  const isOther = (path: string) => resumed === undefined || resolve(path) !== resolve(resumed);
-  const below = statSync(dir, { throwIfNoEntry: false })?.isDirectory() ? listFolders(dir) : [];
-  return [
-    dir,
-    ...below.filter((name) => name.startsWith("campaign-")).map((name) => join(dir, name)),
-  ]
-    .filter(isOther).flatMap((path) => readFindings(path) ?? [])
-    .sort((a, b) => b.startedAt.localeCompare(a.startedAt))[0];
+export function vacateFolder(dir: string): string | undefined {
+  const names = listContents(dir);
+  if (names.length === 0 || !isWorthKeeping(dir)) return void clearDirectory(dir);
+  let attempt = 2;
+  while (existsSync(`${dir}.${attempt}`)) attempt++;
+  const moved = `${dir}.${attempt}`;
+  // The folder itself stays, with its lock.
+  Deno.mkdirSync(moved);
+  for (const name of names) Deno.renameSync(`${dir}/${name}`, `${moved}/${name}`);
+  try {
+    relocatePages(dir, moved);
+  } catch {
+    // An unreadable plan is kept as it is.
+  }
+  return moved;
 }

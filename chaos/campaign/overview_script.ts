@@ -11,7 +11,7 @@ export interface OverviewRun {
   readonly nemesis: string;
   readonly seed: number;
   /**
-   * `held`, `violation` or `unknown`; `caught` or `missed` for a canary; `planned` if not run yet;
+   * `held`, `accepted`, `violation` or `unknown`; `caught` or `missed` for a canary; `planned` if not run yet;
    * `skipped` if it will not run.
    */
   readonly state: string;

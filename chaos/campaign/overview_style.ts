@@ -13,7 +13,7 @@ export const OVERVIEW_STYLE = `
   font-weight: 450; } .cell.planned { --tone: var(--faint); background: none; border-style: dashed; }
 .wall { display: flex; flex-wrap: wrap; gap: 16px 12px; padding: 20px; } .field { min-width: 92px; text-align: center;
   font-size: 13px; } .field .cell { margin: 0 2px 5px; }
-.skipped, .mark.planned { --tone: var(--faint); } .mark.planned, .mark.skipped { font-weight: 450; }
+.skipped, .mark.planned { --tone: var(--faint); } .mark.planned, .mark.skipped { font-weight: 450; color: var(--dim); }
 .cell.skipped { background: none; font-style: normal; font-weight: 450; } .cell { vertical-align: middle; }
 .steps td { vertical-align: middle; } .steps td:last-child { width: 45%; } .steps .cell { width: 24px; height: 24px;
   border-radius: 6px; margin: 2px 4px 2px 0; } .steps .cell span { display: none; } .steps .cell.skipped { width: 58px; }
@@ -26,4 +26,11 @@ export const OVERVIEW_STYLE = `
 .finding dt { color: var(--dim); } .finding dd { margin: 0; } .finding .command { margin: 0; padding: 3px 8px; }
 .bar select, .bar input { background: var(--panel); border: 1px solid var(--line); border-radius: 8px; padding: 3px 8px;
   max-width: 24ch; } .reason { color: var(--dim); font-size: 13px; max-width: 72ch; overflow-wrap: anywhere; }
+@media (max-width: 640px) {
+  #runs thead, #runs td:nth-child(n + 3), .steps thead { display: none; }
+  #runs tr:not([hidden]), .steps tr { display: block; padding: 10px 14px; border-top: 1px solid var(--line); }
+  #runs tr:first-child, .steps tr:first-child { border-top: 0; }
+  #runs td:nth-child(-n + 2), .steps td, .steps td:last-child { display: block; width: auto; padding: 0; border: 0;
+    overflow-wrap: anywhere; } .steps td:nth-child(2) { color: var(--dim); } .scroll .matrix td:nth-child(n) { min-width: 0; }
+  .finding { padding: 14px; } .finding dl { display: block; } .finding dt { margin-top: 8px; } }
 `;

@@ -7,23 +7,25 @@ import type { RunResults } from "../check/run_record.ts";
 import { netnsUnavailableReason } from "../links/netns.ts";
 import { ELECTION_NEMESES, NEW_LEADER_NEMESES } from "../nemeses/elections.ts";
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
-import type { RunOptions } from "../options.ts";
+import { nemesesText, type RunOptions } from "../options.ts";
 import { findSlowestFailoverMs, RECOVERY_FACTOR } from "../run/patience.ts";
 import { missingFeatures, WORKLOADS } from "../workloads/mod.ts";
-import { findUnusedSeed } from "./budget.ts";
+import { findUnusedSeed, planRound } from "./budget.ts";
 import {
   type Campaign,
   type FinishedRun,
-  hadExpectedResult,
-  hasSymptom,
   isFinished,
   isPending,
   listFinished,
+  listSteps,
   listWorkloads,
   type PlannedRun,
   planSteps,
   skipRun,
 } from "./campaign.ts";
+import { type Evidence, listPassedSteps, weighRun, weighRuns } from "./evidence.ts";
+import type { PlanRules, Preparation } from "./plan_rules.ts";
+import { awaitsFirstProbe, planProbe } from "./probes.ts";
 import { describeUnsupportedFaults, isVariant, planSeries, type SeriesPlan } from "./series.ts";
 
 export interface SeriesHooks {
@@ -115,11 +117,12 @@ function adaptWaits(options: RunOptions, done: readonly RunResults[]): RunOption
  * system does not start under libfaketime, or two runs saw no effect, such as a wrong clock or an
  * append to tear. A power cut without an effect is different, because the system has not used its disk.
  */
-function findImpossibleFaults(results: RunResults, isRetry: boolean): OptionalFaults | undefined {
+function findImpossibleFaults({ run, hasSymptom }: Evidence): OptionalFaults | undefined {
+  const { results, isRetry } = run;
   const [group] = listOptionalFaults(results.options);
   if (group === "power" || results.faults.some(({ bit }) => bit)) return undefined;
   const hasStarted = results.counts.ok > 0;
-  return (hasStarted ? isRetry && !hasSymptom(results) : group === "clocks") ? group : undefined;
+  return (hasStarted ? isRetry && !hasSymptom : group === "clocks") ? group : undefined;
 }
 
 /** Plans a second attempt, of twice the length, for the workloads that a run has not decided. */
@@ -142,13 +145,17 @@ function describeObstacle(group: OptionalFaults, reason: string): string {
 }
 
 /** Returns sentences about the workloads and faults that a series has left out, with the reason. */
-export function describeOmissions(campaign: Campaign, { obstacles = {} }: SeriesPlan): string[] {
+export function describeOmissions(campaign: Campaign, series: SeriesPlan): string[] {
+  const { obstacles = {} } = series;
   const { offers, runs } = campaign;
   const planned = runs.filter((run) => !run.isCanary && !run.isInfeasible).map((r) => r.options);
   const reached = listWorkloads(listFinished(campaign).map(({ options }) => options));
   const unreached = listWorkloads(planned).filter((workload) => !reached.includes(workload));
-  const unsupported = WORKLOADS.flatMap((workload) => {
-    const missing = offers === undefined ? [] : missingFeatures(workload, offers);
+  // A feature that is undecided has a note of its own.
+  const possible = offers && [...offers, ...campaign.undecided ?? []];
+  const wanted = series.workloads === undefined ? WORKLOADS : [];
+  const unsupported = wanted.flatMap((workload) => {
+    const missing = possible === undefined ? [] : missingFeatures(workload, possible);
     const reason = missing.length > 0 ? `needs ${missing.join(", ")}` : workload.obstacle?.();
     return reason === undefined ? [] : [`${workload.name} (${reason})`];
   });
@@ -170,7 +177,7 @@ export function describeOmissions(campaign: Campaign, { obstacles = {} }: Series
   return lines;
 }
 
-export class SeriesRules {
+export class SeriesRules implements PlanRules {
   readonly #campaign: Campaign;
   readonly #series: SeriesPlan;
   readonly #hooks: SeriesHooks;
@@ -226,15 +233,32 @@ export class SeriesRules {
     this.#skipInfeasibleRuns();
   }
 
-  /** Returns the options of a run that starts now. */
-  adapt(options: RunOptions): RunOptions {
+  /** The first run finds out whether the system works at all. */
+  runsAlone(): boolean {
+    return awaitsFirstProbe(this.#campaign) || listFinished(this.#campaign).length === 0;
+  }
+
+  prepare(run: PlannedRun): Preparation {
+    const isFirst = awaitsFirstProbe(this.#campaign);
+    return {
+      options: this.#adapt(run.options),
+      isProbed: this.#campaign.byOffers && !isFirst,
+      ...planProbe(this.#campaign, () => isFirst ? this.#replan(run) : this.#addWorkloads()),
+    };
+  }
+
+  extend(): PlannedRun[] {
+    return planRound(this.#campaign);
+  }
+
+  #adapt(options: RunOptions): RunOptions {
     const adapted = adaptWaits(options, this.#done);
     const cannotRotate = "elections" in this.#obstacles || "newLeaders" in this.#obstacles;
     return adapted.leadsInTurn && cannotRotate ? { ...adapted, leadsInTurn: false } : adapted;
   }
 
   /** Plans the steps from `probe` on for the features that it has detected. Returns its options. */
-  replan(probe: PlannedRun): RunOptions {
+  #replan(probe: PlannedRun): RunOptions {
     const campaign = this.#campaign;
     const steps = planSteps(planSeries(this.#series, campaign.offers!));
     // A violation can end a run before its probe, so `probe` need not be the first step.
@@ -246,62 +270,87 @@ export class SeriesRules {
     return probe.options;
   }
 
-  /** Returns whether `run` has shown that only network namespaces can cut the system's links. */
-  needsNamespaces({ results }: FinishedRun): boolean {
-    return isBypassed(results) && results.valid !== false && !results.interrupted &&
+  /** Plans each step again that gains a workload from a feature which a later run has detected. */
+  #addWorkloads(): void {
+    const campaign = this.#campaign;
+    const steps = Map.groupBy(listSteps(campaign), ({ options }) => nemesesText(options.nemeses));
+    for (const planned of planSeries(this.#series, campaign.offers!)) {
+      const old = steps.get(nemesesText(planned.nemeses))?.shift();
+      if (old?.isInfeasible || old?.options.workload === planned.workload) continue;
+      const step = old?.step ?? 1 + Math.max(...listSteps(campaign).map(({ step }) => step));
+      const options = { ...planned, seed: findUnusedSeed(campaign) };
+      const attempts = campaign.runs.filter((run) => run.step === step);
+      const waiting = attempts.filter((run) => isPending(run) && run.startedAt === undefined);
+      for (const run of attempts) run.isSuperseded = true;
+      const place = waiting.length > 0 ? campaign.runs.indexOf(waiting[0]!) : Infinity;
+      campaign.runs = campaign.runs.toSpliced(place, 0, { options, isCanary: false, step })
+        .filter((run) => !waiting.includes(run));
+    }
+    this.#skipInfeasibleRuns();
+  }
+
+  /** Returns whether a run has shown that only network namespaces can cut the system's links. */
+  #needsNamespaces({ run: { results }, outcome }: Evidence): boolean {
+    return isBypassed(results) && outcome !== "violation" && !results.interrupted &&
       this.#series.namespaceAbilities !== undefined && this.#series.base.net === "proxy" &&
       netnsUnavailableReason() === undefined;
   }
 
   /** Starts the series again. Of the runs so far, only the violations prove anything. */
-  restartInNamespaces(): void {
+  #restartInNamespaces(): void {
     const campaign = this.#campaign;
     const series = this.#series;
     this.#hooks.print("The nodes bypass the link proxy: restarting the series with --net netns");
     series.base = { ...series.base, net: "netns" };
     series.abilities = series.namespaceAbilities!;
     campaign.runs = [
-      ...campaign.runs.filter(({ isCanary, results }) => isCanary || results?.valid === false),
+      ...campaign.runs.filter((run) =>
+        run.isCanary || isFinished(run) && weighRun(campaign, run).outcome === "violation"
+      ),
       ...planSteps(planSeries(series, campaign.offers ?? ["kv"])),
     ];
     this.begin();
   }
 
-  /** Amends the plan after a run. Returns "stop" if no other run is needed. */
-  review(run: FinishedRun): "stop" | "continue" {
+  async review(run: FinishedRun, drain: () => Promise<void>): Promise<"stop" | "continue"> {
     const { results, options } = run;
-    if (results.valid === "unknown" && !results.interrupted) this.#reviewInconclusive(run);
-    if (results.valid === false && options.nemeses.some((one) => isVariant(one, "power-cut"))) {
+    const evidence = weighRun(this.#campaign, run);
+    if (this.#needsNamespaces(evidence)) {
+      await drain();
+      this.#restartInNamespaces();
+      return "continue";
+    }
+    if (results.valid === "unknown" && !results.interrupted) this.#reviewInconclusive(evidence);
+    const cutsPower = options.nemeses.some((one) => isVariant(one, "power-cut"));
+    if (evidence.outcome === "violation" && cutsPower) {
       this.#hooks.print("If the system need not survive a loss of power, add --omit power-cut");
     }
     return results.interrupted || this.findStop() !== undefined ? "stop" : "continue";
   }
 
-  #reviewInconclusive(run: FinishedRun): void {
-    const { runs } = this.#campaign;
-    const { results, step, round, isRetry = false } = run;
-    if (runs.some((other) => other.step === step && hadExpectedResult(other))) return;
-    const impossible = results.crashed ? undefined : findImpossibleFaults(results, isRetry);
+  #reviewInconclusive(evidence: Evidence): void {
+    const { run } = evidence;
+    const { results, step, round, isRetry } = run;
+    if (run.isSuperseded || listPassedSteps(this.#campaign).has(step)) return;
+    const impossible = results.crashed ? undefined : findImpossibleFaults(evidence);
     if (impossible !== undefined) {
       this.#obstacles[impossible] = results.reason;
       run.isInfeasible = true;
       this.#skipInfeasibleRuns();
-    } else if (!hasSymptom(results) && !isRetry) {
+    } else if (!evidence.hasSymptom && !isRetry) {
       const options = planRetry(run, findUnusedSeed(this.#campaign));
-      runs.push({ options, isCanary: false, step, round, isRetry: true });
+      this.#campaign.runs.push({ options, isCanary: false, step, round, isRetry: true });
     }
   }
 
-  /** Returns why the series ends before its plan or budget is used, if it does. */
   findStop(): string | undefined {
-    const done = this.#done;
-    if (this.#campaign.budgetMs === undefined && done.some(({ valid }) => valid === false)) {
+    const weighed = weighRuns(this.#campaign);
+    const others = weighed.filter(({ outcome }) => outcome !== "violation");
+    if (this.#campaign.budgetMs === undefined && others.length < weighed.length) {
       return "the series stopped at its first violation";
     }
-    if (done.some((results) => isBypassed(results) && results.valid !== false)) {
-      return "the nodes bypass the link proxy";
-    }
-    const [first] = done;
+    if (others.some(({ run }) => isBypassed(run.results))) return "the nodes bypass the link proxy";
+    const [first] = this.#done;
     const isDead = first?.problem !== undefined && first.counts.ok === 0 && !first.crashed;
     return isDead ? "the system served no call in the first run" : undefined;
   }

@@ -16,6 +16,8 @@ export interface CoverageCheck {
   readonly workload?: string;
   /** True if a failure shows that the system misbehaved, and not that the run saw too little. */
   readonly isSymptom?: boolean;
+  /** True if too few calls succeeded because most of them failed, and not because few were made. */
+  readonly isUnserved?: boolean;
 }
 
 /** Events that `--expect` can require of a run. */
@@ -59,20 +61,30 @@ function firstFailure(calls: readonly RecordedCall[], kind: string): string {
     : `; the first failed with: ${first.outcome.error}`;
 }
 
-/** @param workload the name to mention, in a run of several workloads */
+/**
+ * Checks that enough calls of each kind succeeded. A kind that never did, although many of its calls
+ * ended before the first fault, is a symptom.
+ *
+ * @param workload the name to mention, in a run of several workloads
+ */
 function checkSuccessCounts(
-  { calls, kinds }: Pick<Coverage, "calls" | "kinds">,
+  { calls, kinds, faults }: Pick<Coverage, "calls" | "kinds" | "faults">,
   workload?: string,
 ): CoverageCheck[] {
   const ok = okByKind(calls);
   const least = Math.max(3, Math.min(OK_MIN, Math.ceil(calls.length * FAIR_SHARE / kinds.length)));
+  const firstFaultMs = faults.reduce((first, { atMs }) => Math.min(first, atMs), Infinity);
   return kinds.map((kind) => {
     const count = ok.get(kind) ?? 0;
+    const made = count >= least ? [] : calls.filter((call) => call.kind === kind);
+    const undisturbed = made.filter(({ doneMs = Infinity }) => doneMs < firstFaultMs);
     return {
       name: `at least ${least} operations of kind ${kind} succeeded${
         workload ? ` in ${workload}` : ""
       }`,
       passed: count >= least,
+      ...made.length >= least && made.length > 2 * count && { isUnserved: true },
+      ...count === 0 && undisturbed.length >= OK_MIN && { isSymptom: true },
       ...workload && { workload },
       detail: `${count} succeeded${count > 0 ? "" : firstFailure(calls, kind)}`,
     };
@@ -83,9 +95,13 @@ function checkSuccessCounts(
 export function checkPartCounts(
   calls: readonly RecordedCall[],
   parts: readonly Pick<WorkloadPart, "name" | "kinds">[],
+  faults: readonly Fault[] = [],
 ): CoverageCheck[] {
   return parts.flatMap(({ name, kinds }) =>
-    checkSuccessCounts({ calls: calls.filter(({ workload }) => workload === name), kinds }, name)
+    checkSuccessCounts(
+      { calls: calls.filter(({ workload }) => workload === name), kinds, faults },
+      name,
+    )
   );
 }
 
@@ -133,7 +149,7 @@ function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): Co
   const own = ends.filter((exit) => !INJECTED_FAILURE.test(exit.reason) && !hadNoRoom(exit));
   const first = own[0];
   return {
-    name: "no node exited unexpectedly, except on a disk fault",
+    name: EXIT_CHECK,
     passed: first === undefined,
     isSymptom: true,
     detail: first === undefined
@@ -183,6 +199,8 @@ export function checkLoadBetweenFaults(
       }`,
   };
 }
+
+export const EXIT_CHECK = "no node exited unexpectedly, except on a disk fault";
 
 export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
 

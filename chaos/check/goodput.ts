@@ -8,7 +8,7 @@ import type { RecordedCall, Violation } from "../workloads/types.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
 import { COLLAPSED } from "./success_rate.ts";
 
-const METASTABLE = "metastable failure";
+export const METASTABLE = "metastable failure";
 /** Time before and after a fault in which the clients' goodput is measured. */
 const MARGIN_MS = 1500;
 

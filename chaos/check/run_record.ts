@@ -61,6 +61,8 @@ export interface RunRecord {
   readonly waived?: Waivers;
   /** In a run of several workloads, those that passed. */
   readonly passed?: readonly string[];
+  /** The workloads in which the run could have shown any anomaly. */
+  readonly checked?: readonly string[];
   /** Short explanation of the verdict. */
   readonly reason: string;
   /** In a run with a user's workload, the verdict if that workload's checks find nothing. */
@@ -106,6 +108,7 @@ export interface RunResults {
   readonly anomalies?: AnomalySummary;
   readonly waived?: RunRecord["waived"];
   readonly passed?: RunRecord["passed"];
+  readonly checked?: RunRecord["checked"];
   /** Reason why the run shows too little to pass. */
   readonly warning?: string;
   /** The violations, under the name that released reports have. */

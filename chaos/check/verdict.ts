@@ -26,23 +26,53 @@ export function decideVerdict(
     const more = violations.length > 1 ? ` (and ${violations.length - 1} more)` : "";
     return { valid: false, reason: violations[0]!.message + more };
   }
-  const unknown = (reason: string) => ({ valid: "unknown" as const, reason });
-  // Errors during an interrupted shutdown are expected, so report the interruption instead.
-  if (interrupted) return unknown("the run was interrupted");
-  if (problem !== undefined) return unknown(problem);
-  const { conclusion } = judgement;
+  const gap = findGap(judgement, gates, interrupted, problem);
+  if (gap !== undefined) return { valid: "unknown", reason: gap };
+  const { conclusion, holds } = judgement;
   const gaveUp = verdict?.verdict === "unknown";
+  return { valid: true, reason: conclusion?.holds ?? (gaveUp ? holds! : "linearizable") };
+}
+
+/** Returns why a run could have missed a violation of a workload, if it could. */
+function findGap(
+  judgement: CheckResult,
+  gates: readonly CoverageCheck[],
+  interrupted: boolean,
+  problem: string | undefined,
+): string | undefined {
+  // Errors during an interrupted shutdown are expected, so report the interruption instead.
+  if (interrupted) return "the run was interrupted";
+  if (problem !== undefined) return problem;
+  const { verdict, conclusion } = judgement;
   if (conclusion === undefined) {
-    if (verdict === undefined) return unknown(judgement.problem ?? "nothing was checked");
-    if (gaveUp && judgement.holds === undefined) {
-      return unknown(verdict.reason ?? "the checker gave up");
+    if (verdict === undefined) return judgement.problem ?? "nothing was checked";
+    if (verdict.verdict === "unknown" && judgement.holds === undefined) {
+      return verdict.reason ?? "the checker gave up";
     }
-  } else if (conclusion.undecided !== undefined) return unknown(conclusion.undecided);
+  } else if (conclusion.undecided !== undefined) return conclusion.undecided;
   const missed = gates.find(({ passed }) => !passed);
-  if (missed !== undefined) {
-    return unknown(`coverage check failed: ${missed.name} (${missed.detail})`);
-  }
-  return { valid: true, reason: conclusion?.holds ?? (gaveUp ? judgement.holds! : "linearizable") };
+  return missed && `coverage check failed: ${missed.name} (${missed.detail})`;
+}
+
+function selectGates(gates: readonly CoverageCheck[], result: CheckResult): CoverageCheck[] {
+  return gates.filter(({ workload = result.workload }) => workload === result.workload);
+}
+
+/**
+ * Returns the workloads in which the run could have shown any anomaly, whether or not it did. The only
+ * workload of a run has no name.
+ */
+export function listChecked(
+  checked: CheckResult,
+  gates: readonly CoverageCheck[],
+  interrupted: boolean,
+  problem: string | undefined,
+): (string | undefined)[] {
+  return [checked, ...checked.others ?? []]
+    .filter((result) =>
+      findGap(result, selectGates(gates, result), interrupted, problem) === undefined
+    )
+    .map(({ workload }) => workload);
 }
 
 /**
@@ -58,7 +88,7 @@ export function decideCombinedVerdict(
 ): ReturnType<typeof decideVerdict> & { judgement: CheckResult; passed?: readonly string[] } {
   const judgement = focusOnAnomaly(checked, calls);
   const outcomes = [judgement, ...judgement.others ?? []].map((result) => {
-    const own = gates.filter(({ workload = result.workload }) => workload === result.workload);
+    const own = selectGates(gates, result);
     return { workload: result.workload, ...decideVerdict(result, own, interrupted, problem) };
   });
   const { workload, valid, reason } = outcomes.find(({ valid }) => valid !== true) ?? outcomes[0]!;

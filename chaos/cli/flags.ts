@@ -106,6 +106,7 @@ export function parseFlags(args: readonly string[]) {
         resume: { type: "string" },
         budget: { type: "string" },
         against: { type: "string" },
+        accept: { type: "string" },
         shrink: { type: "string" },
         canary: { type: "string" },
         "include-source": { type: "boolean" },
@@ -120,6 +121,15 @@ export function parseFlags(args: readonly string[]) {
   } catch (cause) {
     throw new UsageError(cause instanceof Error ? cause.message : String(cause));
   }
+}
+
+/** Returns the values of one flag, even from a command line that `parseFlags` rejects. */
+export function peekFlag(args: readonly string[], name: string): string[] {
+  const options = { [name]: { type: "string", multiple: true } } as const;
+  const given = parseArgs({ args: [...args], strict: false, options }).values[name];
+  return [given].flat().filter((value) =>
+    typeof value === "string" && !value.startsWith("-")
+  ) as string[];
 }
 
 export function parseList<T extends string>(text: string, flag: string, names: readonly T[]): T[] {

@@ -81,10 +81,12 @@ Usage: deno task chaos [options]
   --junit FILE       write the verdicts as JUnit XML
   --budget 2h        repeat the plan with new seeds for this long, also after a
                      violation; without --nemesis, the plan is the series
-  --against DIR      compare the findings with those of an earlier campaign
+  --against DIR      compare the findings with those of earlier campaigns
+  --accept FILE      known findings, which count as a pass: a JSON list of
+                     { "system", "workload", "anomaly" }
   --shrink REPORT    find the fewest faults that repeat a run's violation; give its
                      --system, --workload, --hosts, --fault and --set again
-  --resume DIR       resume an interrupted campaign
+  --resume DIR       resume an interrupted campaign, unless its code has changed
   --canary S         buggy system that a campaign must catch, or "none"
                                               [chosen by seed; none in a series]
 

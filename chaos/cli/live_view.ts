@@ -1,10 +1,10 @@
 // Live progress display for a run. On a terminal it redraws a few lines in place; otherwise it
 // prints one plain line per second.
 
-import { escapeControls } from "../../checker/mod.ts";
 import { stripVTControlCharacters } from "node:util";
 import { labelTargets } from "../base/sides.ts";
 import { counted, number } from "../base/numbers.ts";
+import { escapeLines } from "../base/terminal.ts";
 import type { RunView } from "../run/run.ts";
 
 /** Output device. */
@@ -57,7 +57,8 @@ export function recentRate(view: RunView): number {
 
 export function faultText({ faults }: Pick<RunView, "faults">): string {
   const active = faults.filter(({ untilMs }) => untilMs === Infinity);
-  return active.map((fault) => `${fault.kind} ${labelTargets(fault).join(",")}`).join("; ");
+  const texts = active.map((fault) => `${fault.kind} ${labelTargets(fault).join(",")}`);
+  return escapeLines(texts.join("; "));
 }
 
 /** Describes the leader. Empty if none was ever seen, since not every system reports one. */
@@ -134,7 +135,7 @@ export class LiveView {
     if (this.#views.size === 0) clearInterval(this.#timer);
     this.#erase();
     // Escape control characters, because a verdict quotes output of the system under test.
-    this.#screen.write(`${line.split("\n").map(escapeControls).join("\n")}\n`);
+    this.#screen.write(`${escapeLines(line)}\n`);
   }
 
   #erase(): void {

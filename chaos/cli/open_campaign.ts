@@ -1,16 +1,24 @@
 // Creates the campaign of a command line, or loads the one that it resumes.
 
-import { escapeControls } from "../../checker/mod.ts";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { print } from "../base/terminal.ts";
+import { readAcceptedFindings } from "../campaign/accepted.ts";
+import { loadBaseline } from "../campaign/baseline.ts";
 import {
   type Campaign,
   isFinished,
   isPending,
   listWorkloads,
+  nameTestedSystem,
   planCampaign,
 } from "../campaign/campaign.ts";
-import { loadBaseline, loadCampaign, vacateFolder } from "../campaign/folder.ts";
+import { isSameSystem } from "../campaign/finding_name.ts";
+import { claimFolder, loadCampaign, vacateFolder } from "../campaign/folder.ts";
 import { SHRINK_BUDGET_MS } from "../campaign/shrink.ts";
+import { listChangesSinceRuns } from "../campaign/tested_code.ts";
 import { type Flag, formatCommandLine } from "../options.ts";
+import { listed } from "../report/format.ts";
 import { isModulePath } from "../systems/capabilities.ts";
 import { findWorkload } from "../workloads/mod.ts";
 import type { Command, RunsCommand } from "./cli_options.ts";
@@ -25,10 +33,12 @@ export interface OpenCampaign {
   readonly isSingle: boolean;
   /** Path of the JUnit XML report. */
   readonly junit: string | undefined;
+  /** Keeps other campaigns out of the folder. */
+  readonly lock: Disposable | undefined;
 }
 
 /** The flags that apply to a resumed campaign. */
-const RESUME_FLAGS: readonly string[] = ["resume", "jobs", "junit", "against"];
+const RESUME_FLAGS: readonly string[] = ["resume", "jobs", "junit", "against", "accept"];
 
 /** Returns the flags whose values differ from their defaults. */
 function listGivenFlags(values: Record<string, string | number | boolean | string[]>): Flag[] {
@@ -51,7 +61,7 @@ function noteIgnoredFlags(args: readonly string[]): void {
   const { words: _, hasMaelstromSyntax: __, ...given } = parseFlags(args);
   const ignored = listGivenFlags(given).filter(([name]) => !RESUME_FLAGS.includes(name));
   const names = [...new Set(ignored.map(([name]) => `--${name}`))].join(", ");
-  if (names !== "") console.log(`A resumed campaign keeps its plan, and ignores ${names}`);
+  if (names !== "") print(`A resumed campaign keeps its plan, and ignores ${names}`);
 }
 
 /** Returns the campaign of a command line. `args` are the user's own arguments. */
@@ -61,13 +71,32 @@ export function planCommand(
   shrink?: ShrinkRequest,
 ): Campaign {
   const { runs, seed, canary, byOffers, offers, series, jobs, budgetMs, note } = command;
-  return planCampaign(runs, seed, canary, {
+  const campaign = planCampaign(runs, seed, canary, {
     ...{ byOffers, offers, series, jobs, budgetMs },
     command: formatCampaignCommand(args, command),
     startedAt: new Date().toISOString(),
     notes: [...note?.split("\n") ?? [], ...shrink?.notes ?? []],
-    ...shrink && { shrinks: shrink.anomaly, budgetMs: budgetMs ?? SHRINK_BUDGET_MS },
+    ...shrink &&
+      {
+        shrinks: shrink.anomaly,
+        shrinksIn: shrink.workload,
+        budgetMs: budgetMs ?? SHRINK_BUDGET_MS,
+      },
   });
+  acceptFindings(campaign, command.accept);
+  return campaign;
+}
+
+function acceptFindings(campaign: Campaign, file: string | undefined): void {
+  if (file === undefined) return;
+  const tested = nameTestedSystem(campaign);
+  const entries = readAcceptedFindings(file);
+  const findings = entries.filter(({ system }) => isSameSystem(system, tested));
+  if (entries.length > 0 && findings.length === 0) {
+    print(`No entry of ${file} has this system, which is ${JSON.stringify(tested)}.`);
+  }
+  // An entry may spell the system's command with its secrets.
+  campaign.accepted = { file, findings: findings.map((entry) => ({ ...entry, system: tested })) };
 }
 
 /** Loads the user's workloads, so that one which cannot be loaded ends the command at once. */
@@ -81,41 +110,59 @@ async function loadWorkloads(campaign: Campaign): Promise<void> {
 
 function compareWith(campaign: Campaign, against: string | undefined, resumed?: string): void {
   if (against === undefined) return;
-  const baseline = loadBaseline(against, resumed);
+  const baseline = loadBaseline(against, nameTestedSystem(campaign), resumed);
   if (baseline !== undefined) campaign.baseline = baseline;
-  else console.log(`There is no earlier campaign in ${against}, so nothing is compared.`);
+  else print(`There is no earlier campaign of this system in ${against}, so nothing is compared.`);
 }
 
-/** @throws Error if the campaign cannot be resumed, or a workload cannot be loaded */
+async function requireSameCode(campaign: Campaign, dir: string): Promise<void> {
+  const changed = await listChangesSinceRuns(campaign);
+  if (changed.length === 0) return;
+  throw new Error(
+    `Cannot resume ${dir}: ${listed(changed)} changed since its runs, whose results say nothing ` +
+      "about other code. Undo the change, or start the campaign again",
+  );
+}
+
+async function resumeCampaign(
+  { dir, jobs, junit, against, accept }: Extract<Command, { kind: "resume" }>,
+  args: readonly string[],
+): Promise<OpenCampaign> {
+  using cleanup = new DisposableStack();
+  if (existsSync(dir)) cleanup.use(claimFolder(dir));
+  const campaign = loadCampaign(dir);
+  noteIgnoredFlags(args);
+  campaign.jobs = jobs ?? campaign.jobs;
+  acceptFindings(campaign, accept);
+  await loadWorkloads(campaign);
+  await requireSameCode(campaign, dir);
+  compareWith(campaign, against, dir);
+  const planned = campaign.runs.filter(({ skipped }) => skipped === undefined);
+  const done = planned.filter(isFinished).length;
+  if (done > 0) print(`${done} of ${planned.length} runs are already complete`);
+  return { campaign, dir, isSingle: false, junit, lock: cleanup.move() };
+}
+
+/** @throws Error if the folder is in use, a workload cannot be loaded, or a resumption is refused */
 export async function openCampaign(
   command: Exclude<Command, { kind: "help" }>,
   args: readonly string[],
   shrink: ShrinkRequest | undefined,
 ): Promise<OpenCampaign> {
-  const { junit, against } = command;
-  if (command.kind === "resume") {
-    const { dir } = command;
-    const campaign = loadCampaign(dir);
-    noteIgnoredFlags(args);
-    campaign.jobs = command.jobs ?? campaign.jobs;
-    await loadWorkloads(campaign);
-    compareWith(campaign, against, dir);
-    const planned = campaign.runs.filter(({ skipped }) => skipped === undefined);
-    const done = planned.filter(isFinished).length;
-    if (done > 0) console.log(`${done} of ${planned.length} runs are already complete`);
-    return { campaign, dir, isSingle: false, junit };
-  }
-  const { out, seed, isSingle } = command;
+  if (command.kind === "resume") return await resumeCampaign(command, args);
+  const { out, seed, isSingle, junit, against } = command;
   const campaign = planCommand(command, args, shrink);
-  for (const note of campaign.notes!) console.log(note);
-  if (shrink) {
-    console.log(`Searching for the fewest faults that repeat: ${escapeControls(shrink.anomaly)}`);
-  }
+  campaign.notes!.forEach(print);
+  if (shrink) print(`Searching for the fewest faults that repeat: ${shrink.anomaly}`);
   await loadWorkloads(campaign);
+  const dir = `${out}/${shrink ? "shrink" : "campaign"}-${seed}`;
+  const lock = isSingle ? undefined : claimFolder(dir);
   // The earlier campaign may be the one whose folder is replaced.
   compareWith(campaign, against);
-  const dir = `${out}/${shrink ? "shrink" : "campaign"}-${seed}`;
   const moved = isSingle ? undefined : vacateFolder(dir);
-  if (moved !== undefined) console.log(`The earlier contents of ${dir} are now in ${moved}`);
-  return { campaign, dir, isSingle, junit };
+  if (moved !== undefined) print(`The earlier contents of ${dir} are now in ${moved}`);
+  if (moved !== undefined && campaign.baseline && resolve(campaign.baseline.dir) === resolve(dir)) {
+    campaign.baseline = { ...campaign.baseline, dir: moved };
+  }
+  return { campaign, dir, isSingle, junit, lock };
 }

@@ -5,9 +5,11 @@
 
 import { dirname } from "node:path";
 import { UsageError } from "../base/flag_values.ts";
-import { listAnomalyKinds } from "../campaign/findings.ts";
+import { readAcceptedFindings } from "../campaign/accepted.ts";
+import { isSameSystem } from "../campaign/finding_name.ts";
+import { chooseAnomaly } from "../campaign/shrink.ts";
 import type { RunResults } from "../check/run_record.ts";
-import { listFlags, nemesesText } from "../options.ts";
+import { listFlags, nameSystem, nemesesText } from "../options.ts";
 import { COMMAND_PREFIX } from "../systems/program/command.ts";
 import { type Flags, HTTP, parseFlags } from "./flags.ts";
 
@@ -25,6 +27,7 @@ export interface ShrinkRequest {
   /** The command line, with the report's flags before the user's, which override them. */
   readonly args: readonly string[];
   readonly anomaly: string;
+  readonly workload: string;
   readonly notes: readonly string[];
 }
 
@@ -50,7 +53,9 @@ function isApplicable(name: string, { system = "", hosts, site, edge }: Flags): 
 
 function describeRun(results: RunResults, flags: Flags): ShrinkRequest {
   const { options } = results;
-  const { anomaly, workload } = listAnomalyKinds(results)[0]!;
+  const accepted = (flags.accept === undefined ? [] : readAcceptedFindings(flags.accept))
+    .filter(({ system }) => isSameSystem(system, nameSystem(options)));
+  const { anomaly, workload } = chooseAnomaly(results, accepted);
   const demand = (flag: string, value: string) =>
     new UsageError(
       `--shrink takes no command or code from a report, so give --${flag} again. ` +
@@ -77,6 +82,7 @@ function describeRun(results: RunResults, flags: Flags): ShrinkRequest {
       `--nemesis=${nemesesText(nemeses)}`,
     ],
     anomaly: String(anomaly),
+    workload: String(workload),
     notes: (["set", "hosts", "mutant"] as const)
       .filter((flag) => flags[flag] === undefined && reported.some(([name]) => name === flag))
       .map((flag) => `The report's run had --${flag}, which these runs lack unless you give it.`),

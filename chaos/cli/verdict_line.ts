@@ -1,16 +1,16 @@
 // Formats the verdict of one run for the terminal.
 
 import { number } from "../base/numbers.ts";
+import type { Evidence } from "../campaign/evidence.ts";
 import { READY_CHECK } from "../check/coverage_checks.ts";
-import type { RunResults } from "../check/run_record.ts";
 import { faultsText } from "../report/format.ts";
 import { formatRecheckCommand } from "../report/recheck.ts";
 
-export function formatVerdictLine(results: RunResults, isCanary: boolean, dir: string): string {
+export function formatVerdictLine({ run, outcome, isPass, reason }: Evidence, dir: string): string {
+  const { results, isCanary } = run;
   const { ok, fail, info } = results.counts;
-  const word = isCanary
-    ? (results.valid === false ? "caught" : "CANARY MISSED")
-    : { true: "held", false: "VIOLATION", unknown: "unknown" }[String(results.valid)];
+  const ownWord = outcome === "violation" ? "VIOLATION" : outcome;
+  const word = isCanary ? (isPass ? "caught" : "CANARY MISSED") : ownWord;
   const totals = `${number(ok)} ok, ${number(fail)} failed, ${number(info)} unknown, ` +
     faultsText(results);
   const lines = results.valid === true || isCanary
@@ -18,6 +18,7 @@ export function formatVerdictLine(results: RunResults, isCanary: boolean, dir: s
     : results.valid === false
     ? [results.reason, totals]
     : [`${totals}; ${results.reason}`];
+  if (reason !== results.reason) lines.push(reason);
   if (isCanary && results.valid === false) {
     lines.push(`The canary is a deliberately buggy store. ${results.sentence}`);
   }

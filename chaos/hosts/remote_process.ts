@@ -3,6 +3,7 @@
 
 import { Buffer } from "node:buffer";
 import { appendFileSync } from "node:fs";
+import { choosePrivateMode } from "../../src/platform/private_files.ts";
 import type { Command, NodeControl } from "../systems/node_process.ts";
 import type { Host } from "./host.ts";
 
@@ -18,7 +19,7 @@ export class RemoteProcess implements NodeControl {
   constructor(host: Host, logFile: string, onOwnEnd: (code: number) => void) {
     this.#host = host;
     this.#onOwnEnd = onOwnEnd;
-    appendFileSync(logFile, "");
+    appendFileSync(logFile, "", { mode: choosePrivateMode(logFile) });
     host.onNodeEvent = (event) => {
       if (event.kind === "log") appendFileSync(logFile, Buffer.from(event.data, "base64"));
       else this.#onExit(event.code, event.lastWords);

@@ -2,12 +2,13 @@
 // and plots of clock offsets and bank totals. The charts are SVG and need no script.
 
 import type { TxnOutput } from "../../checker/mod.ts";
+import type { Period } from "../check/outages.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { BANK_TOTAL } from "../workloads/bank.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { formatDuration, number } from "../base/numbers.ts";
 import { labelPauses } from "./figures.ts";
-import { escapeHtml } from "./html.ts";
+import { type Content, type Markup, markup } from "./html.ts";
 
 const WIDTH = 1180;
 /** Space for the labels on the left. */
@@ -27,10 +28,8 @@ function typeOf({ outcome }: RecordedCall): typeof OUTCOMES[number] {
   return outcome?.type ?? "info";
 }
 
-function label(x: number, y: number, text: string, anchor = "end"): string {
-  return `<text x="${x}" y="${y}" text-anchor="${anchor}" font-size="12" fill="var(--dim)">${
-    escapeHtml(text)
-  }</text>`;
+function label(x: number, y: number, text: string, anchor = "end"): Markup {
+  return markup`<text x="${x}" y="${y}" text-anchor="${anchor}" font-size="12" fill="var(--dim)">${text}</text>`;
 }
 
 function xOf({ elapsedMs }: RunRecord, atMs: number): number {
@@ -45,25 +44,26 @@ function chart(
   title: string,
   lead: string,
   height: number,
-  body: string,
-): string {
-  const shades = record.faults.map(({ atMs, untilMs }) =>
-    `<rect x="${xOf(record, atMs)}" width="${xOf(record, untilMs) - xOf(record, atMs)}" ` +
-    `height="${height}" fill="var(--shade)" opacity=".08"/>`
-  );
-  const pauses = labelPauses(record).map(({ atMs, untilMs, label }) =>
-    `<rect x="${xOf(record, atMs)}" width="${xOf(record, untilMs) - xOf(record, atMs)}" ` +
-    `height="${height}" fill="var(--dim)" opacity=".14"><title>${label}</title></rect>`
-  );
+  body: Content,
+): Markup {
+  const shade = ({ atMs, untilMs }: Period, colour: string, opacity: number, name?: string) => {
+    const [left, right] = [xOf(record, atMs), xOf(record, untilMs)];
+    return markup`<rect x="${left}" width="${
+      right - left
+    }" height="${height}" fill="var(--${colour})"
+opacity="${opacity}">${name && markup`<title>${name}</title>`}</rect>`;
+  };
+  const shades = record.faults.map((fault) => shade(fault, "shade", 0.08));
+  const pauses = labelPauses(record).map((pause) => shade(pause, "dim", 0.14, pause.label));
   const ticks = [0, 0.25, 0.5, 0.75, 1].map((share) => share * record.elapsedMs)
     .map((atMs) => label(xOf(record, atMs), height + 16, formatDuration(atMs), "middle"));
-  return `<h2>${title}</h2>\n<p class="lead">${lead}</p>
-<div class="card"><svg id="${id}" role="img" aria-label="${title}" viewBox="0 0 ${WIDTH} ${
-  height + AXIS_HEIGHT
-}">${shades.join("")}${pauses.join("")}${body}${ticks.join("")}</svg></div>`;
+  return markup`<h2>${title}</h2>
+<p class="lead">${lead}</p>
+<div class="card"><svg id="${id}" role="img" aria-label="${title}"
+viewBox="0 0 ${WIDTH} ${height + AXIS_HEIGHT}">${[shades, pauses, body, ticks]}</svg></div>`;
 }
 
-function nodeOutcomes(record: RunRecord): string {
+function nodeOutcomes(record: RunRecord): Markup {
   const bucketMs = Math.max(record.elapsedMs, 1) / BUCKETS;
   const lanes = [...Map.groupBy(record.calls, ({ node }) => node)]
     .sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true }))
@@ -83,44 +83,34 @@ function nodeOutcomes(record: RunRecord): string {
         const count = calls.filter((call) => typeOf(call) === type).length;
         if (count === 0) return [];
         const height = Math.max(2, Math.round((LANE_HEIGHT - 10) * count / most));
-        return `<rect x="${xOf(record, bucket * bucketMs)}" y="${top -= height}" width="7" ` +
-          `height="${height}" fill="var(--${type})"><title>${count} ${type}</title></rect>`;
+        return markup`<rect x="${xOf(record, bucket * bucketMs)}" y="${top -= height}" width="7"
+height="${height}" fill="var(--${type})"><title>${count} ${type}</title></rect>`;
       });
     });
-    return label(LEFT - 12, bottom - 4, node) + bars.join("");
+    return [label(LEFT - 12, bottom - 4, node), bars];
   });
   const lead = "Calls by the node that received them and by their start: green succeeded, grey " +
     "failed, and amber has an unknown outcome.";
-  return chart(
-    record,
-    "nodes",
-    "Outcomes per node",
-    lead,
-    lanes.length * LANE_HEIGHT,
-    body.join(""),
-  );
+  return chart(record, "nodes", "Outcomes per node", lead, lanes.length * LANE_HEIGHT, body);
 }
 
 function table(
   id: string,
   heads: readonly string[],
   rows: readonly (readonly (string | number)[])[],
-): string {
-  const isNumber = (column: number) => typeof rows[0]?.[column] === "number";
-  const cells = (tag: string, row: readonly (string | number)[]) =>
-    `<tr>${
-      row.map((cell, i) =>
-        `<${tag}${isNumber(i) ? ' class="num"' : ""}>${
-          typeof cell === "number" ? number(cell) : escapeHtml(cell)
-        }</${tag}>`
-      ).join("")
-    }</tr>`;
-  return `<div class="card scroll"><table id="${id}"><thead>${cells("th", heads)}</thead><tbody>${
-    rows.map((row) => cells("td", row)).join("\n")
-  }</tbody></table></div>`;
+): Markup {
+  const align = (column: number) => typeof rows[0]?.[column] === "number" && markup` class="num"`;
+  const head = heads.map((name, i) => markup`<th${align(i)}>${name}</th>`);
+  const body = rows.map((row) => {
+    const cells = row.map((cell, i) =>
+      markup`<td${align(i)}>${typeof cell === "number" ? number(cell) : cell}</td>`
+    );
+    return markup`<tr>${cells}</tr>`;
+  });
+  return markup`<div class="card scroll"><table id="${id}"><thead><tr>${head}</tr></thead><tbody>${body}</tbody></table></div>`;
 }
 
-function counts({ calls, waived = {} }: RunRecord): string {
+function counts({ calls, waived = {} }: RunRecord): Content {
   const nameOf = ({ workload, kind }: RecordedCall) => workload ? `${workload}: ${kind}` : kind;
   const operations = [...Map.groupBy(calls, nameOf)].sort(([a], [b]) => a.localeCompare(b))
     .map(([name, own]) => [
@@ -136,24 +126,28 @@ function counts({ calls, waived = {} }: RunRecord): string {
     [...new Set(own.map(({ node }) => node))].sort().join(", "),
     ...OUTCOMES.slice(1).map((type) => own.filter((call) => typeOf(call) === type).length),
   ]);
-  const section = (title: string, lead: string, html: string) =>
-    `<h2>${title}</h2>\n<p class="lead">${lead}</p>\n${html}\n`;
+  const section = (title: string, lead: string, content: Markup) =>
+    markup`<h2>${title}</h2>\n<p class="lead">${lead}</p>\n${content}\n`;
   const waivers = Object.entries(waived);
-  return section(
-    "Operations",
-    "A failed call had no effect. A call of unknown outcome may have had one.",
-    table("operations", ["Operation", "Ok", "Failed", "Unknown"], operations),
-  ) + (rows.length === 0 ? "" : section(
-    "Errors",
-    errors.length > ERRORS_MAX
-      ? `The ${ERRORS_MAX} most frequent of ${errors.length}.`
-      : "Most frequent first.",
-    table("errors", ["Error", "Nodes", "Failed", "Unknown"], rows),
-  )) + (waivers.length === 0 ? "" : section(
-    "Waived checks",
-    "The run says nothing about these cases.",
-    table("waived", ["Check", "Count"], waivers),
-  ));
+  return [
+    section(
+      "Operations",
+      "A failed call had no effect. A call of unknown outcome may have had one.",
+      table("operations", ["Operation", "Ok", "Failed", "Unknown"], operations),
+    ),
+    rows.length > 0 && section(
+      "Errors",
+      errors.length > ERRORS_MAX
+        ? `The ${ERRORS_MAX} most frequent of ${errors.length}.`
+        : "Most frequent first.",
+      table("errors", ["Error", "Nodes", "Failed", "Unknown"], rows),
+    ),
+    waivers.length > 0 && section(
+      "Waived checks",
+      "The run says nothing about these cases.",
+      table("waived", ["Check", "Count"], waivers),
+    ),
+  ];
 }
 
 /** Returns the vertical position of a value, and the labels of the axis. */
@@ -161,7 +155,7 @@ function scale(
   points: readonly Point[],
   format: (value: number) => string,
   transform: (value: number) => number = (value) => value,
-): { readonly yOf: (value: number) => number; readonly labels: string } {
+): { readonly yOf: (value: number) => number; readonly labels: Content } {
   const values = points.map(([, value]) => value);
   const [low, high] = [Math.min(...values), Math.max(...values)];
   const span = transform(high) - transform(low);
@@ -172,10 +166,10 @@ function scale(
   const labels = [...new Set([low, high])].map((value) =>
     label(LEFT - 12, yOf(value) + 4, format(value))
   );
-  return { yOf, labels: labels.join("") };
+  return { yOf, labels };
 }
 
-function clockOffsets(record: RunRecord): string {
+function clockOffsets(record: RunRecord): Content {
   const faults = record.faults.filter(({ clocks }) => clocks !== undefined);
   if (faults.length === 0) return "";
   const lines = record.nodes.map((node): Point[] => [
@@ -195,17 +189,15 @@ function clockOffsets(record: RunRecord): string {
   const body = lines.map((points, i) => {
     const colour = `var(--node${i % NODE_COLOURS})`;
     const path = points.map(([atMs, value]) => `${xOf(record, atMs)},${yOf(value)}`).join(" ");
-    return `<polyline points="${path}" fill="none" stroke="${colour}" stroke-width="2"/>` +
-      `<text x="${LEFT + 8 + 32 * i}" y="12" font-size="12" fill="${colour}">${
-        escapeHtml(record.nodes[i]!)
-      }</text>`;
+    return markup`<polyline points="${path}" fill="none" stroke="${colour}" stroke-width="2"/>
+<text x="${LEFT + 8 + 32 * i}" y="12" font-size="12" fill="${colour}">${record.nodes[i]}</text>`;
   });
   const lead = "The error that the faults gave each wall clock, on a logarithmic scale. A strobe " +
     "alternates between the error shown and none.";
-  return chart(record, "clocks", "Clock offsets", lead, PLOT_HEIGHT, labels + body.join(""));
+  return chart(record, "clocks", "Clock offsets", lead, PLOT_HEIGHT, [labels, body]);
 }
 
-function bankTotals(record: RunRecord): string {
+function bankTotals(record: RunRecord): Content {
   const all = record.calls.flatMap(({ kind, input, outcome, doneMs }): Point[] => {
     const { group } = input as { readonly group?: string };
     if (kind !== "read" || outcome?.type !== "ok" || !/^bank/.test(group ?? "")) return [];
@@ -223,18 +215,16 @@ function bankTotals(record: RunRecord): string {
   );
   const { yOf, labels } = scale([[0, BANK_TOTAL], ...points], number);
   const dots = points.map(([atMs, total]) =>
-    `<circle cx="${xOf(record, atMs)}" cy="${yOf(total)}" r="2.5" fill="var(--${
+    markup`<circle cx="${xOf(record, atMs)}" cy="${yOf(total)}" r="2.5" fill="var(--${
       total === BANK_TOTAL ? "ok" : "violation"
     })"/>`
   );
   const lead = `The sum of the balances in each read. It must be ${BANK_TOTAL}.`;
-  return chart(record, "totals", "Bank totals", lead, PLOT_HEIGHT, labels + dots.join(""));
+  return chart(record, "totals", "Bank totals", lead, PLOT_HEIGHT, [labels, dots]);
 }
 
-/** Returns the HTML of the sections that apply to the run. */
-export function renderBreakdown(record: RunRecord): string {
+/** Renders the sections that apply to the run. */
+export function renderBreakdown(record: RunRecord): Content {
   if (record.calls.length === 0) return "";
-  return [nodeOutcomes, clockOffsets, bankTotals, counts].map((section) => section(record)).join(
-    "\n",
-  );
+  return [nodeOutcomes, clockOffsets, bankTotals, counts].map((section) => section(record));
 }

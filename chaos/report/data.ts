@@ -57,7 +57,15 @@ export interface PageSpan {
   readonly to: number;
 }
 
+/** The place of a run in a campaign. */
+export interface CampaignLink {
+  /** The overview's address, relative to the report. */
+  readonly overviewUrl: string;
+  readonly isCanary: boolean;
+}
+
 export interface ReportData {
+  readonly campaign?: CampaignLink | undefined;
   readonly title: string;
   readonly headline: string;
   readonly word: string;

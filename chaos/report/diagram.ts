@@ -2,7 +2,7 @@
 // marks for elections, crashes and faults. Time runs downwards on a non-linear scale that stretches
 // busy periods.
 
-import { escapeHtml } from "./html.ts";
+import { type Content, type Markup, markup } from "./html.ts";
 
 /** Maximum number of messages drawn. The most recent ones are kept. */
 const MESSAGES_MAX = 500;
@@ -71,26 +71,27 @@ export function renderDiagram(source: DiagramSource): string {
   const before = earlier === 0 || source.marksFile === undefined
     ? ""
     : `; ${earlier} earlier faults are listed in ${source.marksFile}`;
-  const parts = [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" ` +
-    `viewBox="0 0 ${width} ${height}" font-family="ui-monospace, monospace" font-size="10">`,
-    `<style>text{fill:#0f172a}.t{fill:#64748b}.f{fill:#b91c1c}.l{fill:#15803d;font-weight:bold}` +
-    `</style>`,
-    `<rect width="${width}" height="${height}" fill="#fff"/>`,
-    `<text x="10" y="18" font-size="13" font-weight="bold">${escapeHtml(title)}</text>`,
-    legend(colours, `from ${fromMs.toFixed(1)} ms; dashed: never arrived${before}`),
-    ...Object.entries(colours).map(([kind, colour]) =>
-      `<marker id="${kind}" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" ` +
-      `orient="auto"><path d="M0 0L8 4L0 8z" fill="${colour}"/></marker>`
-    ),
-    ...nodes.map((node) => lifeline(node, x(node), scale, source.marks)),
-    ...shown.map((message) =>
-      arrow(message, x, scale, colours[message.kind]!, message.kind !== quiet)
-    ),
-    ...marks.filter(({ atMs }) => atMs >= fromMs).map((mark) => drawMark(mark, x, scale)),
-    "</svg>",
-  ];
-  return parts.join("\n") + "\n";
+  const markers = Object.entries(colours).map((
+    [kind, colour],
+  ) => markup`<marker id="${kind}" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7"
+orient="auto"><path d="M0 0L8 4L0 8z" fill="${colour}"/></marker>`);
+  const arrows = shown.map((message) =>
+    arrow(message, x, scale, colours[message.kind]!, message.kind !== quiet)
+  );
+  return String(
+    markup`<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}"
+viewBox="0 0 ${width} ${height}" font-family="ui-monospace, monospace" font-size="10">
+<style>text{fill:#0f172a}.t{fill:#64748b}.f{fill:#b91c1c}.l{fill:#15803d;font-weight:bold}</style>
+<rect width="${width}" height="${height}" fill="#fff"/>
+<text x="10" y="18" font-size="13" font-weight="bold">${title}</text>
+${legend(colours, `from ${fromMs.toFixed(1)} ms; dashed: never arrived${before}`)}
+${markers}
+${nodes.map((node) => lifeline(node, x(node), scale, source.marks))}
+${arrows}
+${marks.filter(({ atMs }) => atMs >= fromMs).map((mark) => drawMark(mark, x, scale))}
+</svg>
+`,
+  );
 }
 
 /** Maps times to vertical positions. */
@@ -142,15 +143,15 @@ class TimeScale {
   }
 }
 
-function legend(colours: DiagramSource["colours"], note: string): string {
+function legend(colours: DiagramSource["colours"], note: string): Content {
   let x = 10;
   const entries = Object.entries(colours).map(([kind, colour]) => {
-    const entry = `<line x1="${x}" y1="34" x2="${x + 20}" y2="34" stroke="${colour}" ` +
-      `stroke-width="2"/><text x="${x + 25}" y="37">${kind}</text>`;
+    const entry = markup`<line x1="${x}" y1="34" x2="${x + 20}" y2="34" stroke="${colour}"
+stroke-width="2"/><text x="${x + 25}" y="37">${kind}</text>`;
     x += 40 + kind.length * 7;
     return entry;
   });
-  return [...entries, `<text class="t" x="10" y="52">${escapeHtml(note)}</text>`].join("\n");
+  return [entries, markup`<text class="t" x="10" y="52">${note}</text>`];
 }
 
 /** Draws a node's lifeline: solid while its process is running, dashed otherwise. */
@@ -159,17 +160,17 @@ function lifeline(
   x: number,
   scale: TimeScale,
   marks: readonly DiagramMark[],
-): string {
+): Content {
   const bottom = TOP + scale.height;
   const parts = [
-    `<text x="${x}" y="${TOP - 8}" text-anchor="middle" font-size="12">${escapeHtml(node)}</text>`,
-    `<line x1="${x}" y1="${TOP}" x2="${x}" y2="${bottom}" stroke="#cbd5e1" stroke-dasharray="2 4"/>`,
+    markup`<text x="${x}" y="${TOP - 8}" text-anchor="middle" font-size="12">${node}</text>`,
+    markup`<line x1="${x}" y1="${TOP}" x2="${x}" y2="${bottom}" stroke="#cbd5e1" stroke-dasharray="2 4"/>`,
   ];
   let since: number | undefined;
   const alive = (from: number, to: number) => {
     if (to <= from) return;
     parts.push(
-      `<line x1="${x}" y1="${from}" x2="${x}" y2="${to}" stroke="#334155" stroke-width="2"/>`,
+      markup`<line x1="${x}" y1="${from}" x2="${x}" y2="${to}" stroke="#334155" stroke-width="2"/>`,
     );
   };
   for (const mark of marks) {
@@ -181,7 +182,7 @@ function lifeline(
     }
   }
   if (since !== undefined) alive(since, bottom);
-  return parts.join("\n");
+  return parts;
 }
 
 function arrow(
@@ -190,7 +191,7 @@ function arrow(
   scale: TimeScale,
   colour: string,
   isLabelled: boolean,
-): string {
+): Markup {
   const [x1, y1] = [x(from), scale.at(sentMs)];
   const lost = deliveredMs === undefined;
   const x2 = lost ? x1 + (x(to) - x1) * 0.6 : x(to);
@@ -198,36 +199,33 @@ function arrow(
   const words = label.length > 42 ? `${label.slice(0, 40)}…` : label;
   const side = x2 > x1 ? 6 : -6;
   const anchor = x2 > x1 ? "start" : "end";
-  return `<g><title>${escapeHtml(`${sentMs.toFixed(2)} ms ${from} to ${to}: ${label}`)}</title>` +
-    `<line x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}" stroke="${colour}" ` +
-    `${lost ? 'stroke-dasharray="4 3" ' : ""}marker-end="url(#${kind})"/>` +
-    (!isLabelled ? "" : `<text x="${x1 + side}" y="${y1 - 2}" ` +
-      `text-anchor="${anchor}" font-size="8" style="fill:${colour}">${escapeHtml(words)}</text>`) +
-    `</g>`;
+  const text = isLabelled && markup`<text x="${x1 + side}" y="${y1 - 2}" text-anchor="${anchor}"
+font-size="8" style="fill:${colour}">${words}</text>`;
+  return markup`<g><title>${sentMs.toFixed(2)} ms ${from} to ${to}: ${label}</title>
+<line x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}" stroke="${colour}"
+${lost && markup`stroke-dasharray="4 3" `}marker-end="url(#${kind})"/>${text}</g>`;
 }
 
 function drawMark(
   { atMs, node, kind, label }: DiagramMark,
   x: (node: string) => number,
   scale: TimeScale,
-): string {
+): Markup {
   const y = scale.at(atMs);
-  const time = `<text class="t" x="4" y="${y + 3}">${atMs.toFixed(1)}</text>`;
+  const time = markup`<text class="t" x="4" y="${y + 3}">${atMs.toFixed(1)}</text>`;
   if (node === undefined) {
-    const style = kind === "failure" ? ' font-weight="bold"' : "";
+    const style = kind === "failure" && markup` font-weight="bold"`;
     const words = label.length > 200 ? `${label.slice(0, 198)}…` : label;
-    return `${time}<line x1="0" y1="${y}" x2="100%" y2="${y}" stroke="#fca5a5" ` +
-      `stroke-width="0.7"/><text class="f" x="60" y="${y - 2}"${style}>${escapeHtml(words)}</text>`;
+    return markup`${time}<line x1="0" y1="${y}" x2="100%" y2="${y}" stroke="#fca5a5" stroke-width="0.7"/>
+<text class="f" x="60" y="${y - 2}"${style}>${words}</text>`;
   }
   const at = x(node);
+  const cross = `M${at - 5} ${y - 5}L${at + 5} ${y + 5}M${at + 5} ${y - 5}L${at - 5} ${y + 5}`;
   const shape = kind === "leader"
-    ? `<circle cx="${at}" cy="${y}" r="5" fill="#22c55e"/>`
+    ? markup`<circle cx="${at}" cy="${y}" r="5" fill="#22c55e"/>`
     : kind === "end"
-    ? `<path d="M${at - 5} ${y - 5}L${at + 5} ${y + 5}M${at + 5} ${y - 5}L${at - 5} ${y + 5}" ` +
-      `stroke="#b91c1c" stroke-width="2"/>`
-    : `<circle cx="${at}" cy="${y}" r="4" fill="#fff" stroke="#334155" stroke-width="2"/>`;
+    ? markup`<path d="${cross}" stroke="#b91c1c" stroke-width="2"/>`
+    : markup`<circle cx="${at}" cy="${y}" r="4" fill="#fff" stroke="#334155" stroke-width="2"/>`;
   const style = kind === "leader" ? "l" : "t";
-  return `${time}${shape}<text class="${style}" x="${at + 9}" y="${y + 4}">${
-    escapeHtml(label)
-  }</text>`;
+  return markup`${time}${shape}<text class="${style}" x="${at + 9}" y="${y + 4}">${label}</text>`;
 }

@@ -104,3 +104,14 @@ export function formatVerdict(record: RunRecord, { isBrief = false } = {}): stri
 export function formatTitle({ options }: Pick<RunRecord, "options">): string {
   return `${describeSystem(options)}: ${options.workload} × ${nemesesText(options.nemeses)}`;
 }
+
+/** Formats an ISO 8601 time to the minute: "2026-03-01 14:02 UTC". */
+export function formatDate(time: string): string {
+  return `${time.slice(0, 16).replace("T", " ")} UTC`;
+}
+
+/** Lists the components of a run with their versions. `results.json` has the whole hashes. */
+export function formatVersions(versions: Readonly<Record<string, string>>): string[] {
+  return Object.entries(versions)
+    .map(([name, version]) => `${name} ${String(version).replace(/^(sha256:\w{12})\w+$/, "$1")}`);
+}

@@ -23,17 +23,18 @@ body { margin: 0; font: 15px/1.55 "Inter", system-ui, -apple-system, "Segoe UI",
 .wrap { max-width: 1240px; margin: 0 auto; padding: 36px 28px 72px; }
 a { color: var(--accent); text-decoration: none; } a:hover { text-decoration: underline; }
 code, .mono { font-family: ui-monospace, "SF Mono", "JetBrains Mono", "DejaVu Sans Mono", monospace; font-size: .88em; }
-.over { display: flex; align-items: center; gap: 10px; color: var(--dim); font-size: 13px; letter-spacing: .01em; }
+.over { display: flex; flex-wrap: wrap; align-items: center; gap: 10px; color: var(--dim); font-size: 13px; letter-spacing: .01em; }
 .over svg { display: block; color: var(--text); } .over .right { margin-left: auto; }
 h1 { font-size: clamp(22px, 2.5vw, 30px); line-height: 1.28; font-weight: 620; letter-spacing: -.017em; margin: 18px 0 8px;
-  max-width: 64ch; text-wrap: balance; }
+  max-width: 64ch; text-wrap: balance; overflow-wrap: anywhere; }
 h2 { font-size: 17px; font-weight: 620; letter-spacing: -.01em; margin: 44px 0 4px; }
 h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
 .verdict { display: inline-flex; align-items: center; gap: 8px; font-weight: 640; font-size: 14px; color: #fff;
   background: var(--tone); border-radius: 99px; padding: 4px 14px 4px 9px; margin-top: 26px; }
 @media (prefers-color-scheme: dark) { .verdict { color: #0e1116; } }
 .held { --tone: var(--held); } .violation { --tone: var(--violation); } .unknown { --tone: var(--unknown); }
-.sub { color: var(--dim); margin: 0; }
+.accepted { --tone: var(--accent); }
+.sub { color: var(--dim); margin: 0; overflow-wrap: anywhere; }
 .why { margin: 22px 0 0; padding: 14px 18px; border: 1px solid color-mix(in srgb, var(--tone) 45%, var(--line));
   border-left: 4px solid var(--tone); border-radius: 6px 12px 12px 6px; background: var(--panel); max-width: 100ch;
   overflow-wrap: anywhere; }
@@ -42,7 +43,7 @@ h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
   background: var(--line); border: 1px solid var(--line); border-radius: 14px; overflow: hidden; }
 .figure { flex: 1 1 170px; background: var(--panel); padding: 16px 18px 15px; }
 .figure .label { color: var(--dim); font-size: 13px; } .figure .value { font-size: 25px; font-weight: 600;
-  letter-spacing: -.02em; line-height: 1.3; } .figure .note { color: var(--faint); font-size: 12.5px; line-height: 1.4; }
+  letter-spacing: -.02em; line-height: 1.3; } .figure .note { color: var(--dim); font-size: 12.5px; line-height: 1.4; }
 .card { background: var(--panel); border: 1px solid var(--line); border-radius: 14px; overflow: hidden; }
 .bar { display: flex; flex-wrap: wrap; align-items: center; gap: 6px 14px; padding: 11px 16px; font-size: 13px;
   color: var(--dim); border-bottom: 1px solid var(--line); }
@@ -78,8 +79,9 @@ tr.impossible td { background: color-mix(in srgb, var(--violation) 10%, transpar
 .proof { border: 0; width: 100%; height: 640px; display: block; background: var(--panel); }
 .again { display: flex; gap: 12px; align-items: flex-start; padding: 14px 16px; } .again code { flex: 1; overflow-wrap: anywhere; }
 .files { display: flex; flex-wrap: wrap; gap: 4px 18px; padding: 12px 16px; border-top: 1px solid var(--line); font-size: 14px; }
-footer { color: var(--faint); font-size: 13px; margin-top: 48px; }
-@media (max-width: 640px) { .wrap { padding: 22px 14px 48px; } th, td { padding: 7px 10px; } }
+footer { color: var(--dim); overflow-wrap: anywhere; font-size: 13px; margin-top: 48px; }
+@media (max-width: 640px) { .wrap { padding: 22px 14px 48px; } th, td { padding: 7px 10px; }
+  .over { gap: 2px 10px; } .scroll td:not(.num, .nowrap, :first-child) { min-width: 16ch; } }
 @media print { body { background: #fff; } .card:has(.proof:not(.loaded)) { display: none; } .card, .figure { break-inside: avoid; } .bar button, .again button { display: none; }
   * { print-color-adjust: exact; -webkit-print-color-adjust: exact; } }
 `;

@@ -11,7 +11,7 @@ import {
 import type { AnomalySummary } from "../check/anomalies.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { escapeHtml } from "./html.ts";
+import { type Content, markup, raw } from "./html.ts";
 
 /** Maps the colours of the checker's page to those of the report. */
 const STYLE = `${CYCLE_STYLE}
@@ -40,7 +40,7 @@ function findCycle(anomaly: Anomaly): Parameters<typeof drawCycle>[0] | undefine
 export function renderTransactions(
   anomalies: AnomalySummary | undefined,
   calls: readonly RecordedCall[],
-): string {
+): Content {
   const { calls: places = [], evidence } = anomalies ?? {};
   const cited = places.flatMap((place) => calls.find(({ call }) => call === place) ?? []);
   const hasStatements = cited.some(({ statements }) => statements !== undefined);
@@ -51,20 +51,20 @@ export function renderTransactions(
       ? `${shortInput(call.input)} → ${shortOutput(call)}`
       : describeSteps(evidence.transactions[i]!);
     const times = [atMs, doneMs].map((ms) => ms === undefined ? "…" : (ms / 1000).toFixed(3));
-    return `<tr><td><b>T${i + 1}</b></td><td>${escapeHtml(node)}</td><td class="num">${
+    return markup`<tr><td><b>T${i + 1}</b></td><td>${node}</td><td class="num">${
       times.join("–")
-    } s</td><td>${OUTCOMES[outcome?.type ?? "info"]}</td><td>${escapeHtml(steps)}</td>${
-      hasStatements ? `<td><pre>${escapeHtml(statements.join("\n"))}</pre></td>` : ""
-    }</tr>`;
+    } s</td>
+<td>${OUTCOMES[outcome?.type ?? "info"]}</td><td>${steps}</td>
+${hasStatements && markup`<td><pre>${statements.join("\n")}</pre></td>`}</tr>`;
   });
   const cycle = evidence && findCycle(evidence);
-  return `<style>${STYLE}</style><h2>The transactions of the anomaly</h2>
-<p class="lead">${
-  cycle ? "Each arrow says which transaction must come first, and the arrows form a cycle." : ""
-}</p>
-<div class="card scroll">${cycle ? `<div id="cycle">${drawCycle(cycle)}</div>` : ""}
+  const lead = cycle &&
+    "Each arrow says which transaction must come first, and the arrows form a cycle.";
+  return markup`<style>${raw(STYLE)}</style><h2>The transactions of the anomaly</h2>
+<p class="lead">${lead}</p>
+<div class="card scroll">${cycle && markup`<div id="cycle">${raw(drawCycle(cycle))}</div>`}
 <table id="transactions"><thead><tr><th></th><th>Node</th><th class="num">Time</th><th>Outcome</th>
-<th>Steps</th>${hasStatements ? "<th>Statements</th>" : ""}</tr></thead><tbody>${
-  rows.join("\n")
-}</tbody></table></div>`;
+<th>Steps</th>${
+  hasStatements && markup`<th>Statements</th>`
+}</tr></thead><tbody>${rows}</tbody></table></div>`;
 }

@@ -2,6 +2,7 @@
 // system has been stopped by then. `judgeRun` decides the verdict from what is collected here.
 
 import { seededRandom } from "../base/random.ts";
+import { hideSecrets } from "../base/secrets.ts";
 import { type CheckResult, checkRunInWorker } from "../check/check.ts";
 import { listGoodputFigures } from "../check/goodput.ts";
 import {
@@ -18,7 +19,12 @@ import type { NodeExit, Statistic, System } from "../types.ts";
 import { selectPart } from "../workloads/combined.ts";
 import { findWorkload } from "../workloads/mod.ts";
 import type { WorkloadError } from "../workloads/module/host_process.ts";
-import type { RecordedCall, WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
+import type {
+  RecordedCall,
+  Violation,
+  WorkloadDefinition,
+  WorkloadRun,
+} from "../workloads/types.ts";
 import type { Driven } from "./drive.ts";
 import type { Prepared } from "./prepare.ts";
 import { listDamagedNodes, type Recovered } from "./recover.ts";
@@ -71,6 +77,19 @@ function findViolationTimeMs(
   return last?.doneMs ?? last?.atMs;
 }
 
+function hideSecretsOfViolation(violation: Violation): Violation {
+  return { ...violation, message: hideSecrets(violation.message) };
+}
+
+function hideSecretsOfChecks({ violations, problem, others, ...result }: CheckResult): CheckResult {
+  return {
+    ...result,
+    violations: violations.map(hideSecretsOfViolation),
+    ...problem !== undefined && { problem: hideSecrets(problem) },
+    ...others && { others: others.map(hideSecretsOfChecks) },
+  };
+}
+
 /** @param logFolder the folder with the nodes' logs */
 export async function conclude(
   log: RunLog,
@@ -85,6 +104,7 @@ export async function conclude(
   const bypass = prepared?.bypass.findProof(calls, nodes);
   const faults = snapshot.faults.map((fault) => ({
     ...fault,
+    detail: hideSecrets(fault.detail),
     bit: fault.bit && !(bypass !== undefined && fault.kind.startsWith("partition")),
     untilMs: Math.min(fault.untilMs, elapsedMs),
   }));
@@ -93,7 +113,7 @@ export async function conclude(
   const isComplete = hostLoss === undefined && recovered?.isComplete === true;
   const evidence = { ...snapshot, faults, isComplete };
   const isTooLong = log.cancelled() && calls.length > INTERRUPTED_CALLS_MAX;
-  const checked = await checkRunInWorker(
+  const found = await checkRunInWorker(
     run,
     isTooLong ? { ...evidence, calls: [] } : evidence,
     prepared?.settings.promisesApplied ?? false,
@@ -101,6 +121,7 @@ export async function conclude(
     log.cancelled,
     log.checkThread,
   );
+  const checked = hideSecretsOfChecks(found);
   const workloadError = await run.end?.().then(() => undefined, (cause: WorkloadError) => cause);
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
@@ -110,20 +131,28 @@ export async function conclude(
     .filter((load) => load !== undefined);
   const interrupted = log.interrupted();
   const observed: Observations = {
-    ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted, problem },
+    ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted },
+    problem: problem && hideSecrets(problem),
     called: listCalled(options, system?.nodes ?? []),
     hostLoss,
     kinds: workload.kinds,
     parts: run.parts ?? [],
     exits: (stopped?.exits ?? []).slice(prepared?.probeExits)
       .filter(({ node }) => !damaged.includes(node))
-      .map((exit) => ({ ...exit, atMs: exit.atMs - log.originMs })),
+      .map((exit) => ({
+        ...exit,
+        atMs: exit.atMs - log.originMs,
+        reason: hideSecrets(exit.reason),
+      })),
     drivenMs: log.drivenMs ?? elapsedMs,
     finalFrom: log.finalFrom,
     isComplete: evidence.isComplete,
     wasViolatedOnline: driven?.isViolated ?? false,
-    violations: [...loads.flatMap((load) => load.violations), ...recovered?.violations ?? []],
-    gates: [...loads.map((load) => load.coverageCheck), recovered?.unready ?? []].flat(),
+    violations: [...loads.flatMap((load) => load.violations), ...recovered?.violations ?? []].map(
+      hideSecretsOfViolation,
+    ),
+    gates: [...loads.map((load) => load.coverageCheck), recovered?.unready ?? []].flat()
+      .map((gate) => ({ ...gate, detail: hideSecrets(gate.detail) })),
     waived: [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(evidence, part))) ??
         [run.waived?.(evidence)],
@@ -132,7 +161,7 @@ export async function conclude(
   };
   const verdict = workloadError === undefined
     ? judgeRun(observed)
-    : judgeAfterWorkloadError(observed, workloadError.message);
+    : judgeAfterWorkloadError(observed, hideSecrets(workloadError.message));
   const wrongMs = findViolationTimeMs(verdict.judgement, calls);
   return {
     ...{ options, elapsedMs, nodes, calls, faults, elections, interrupted },

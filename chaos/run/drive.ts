@@ -38,10 +38,12 @@ const BEFORE_CRASH_MS = 200;
  * Runs the setup calls, and then the workload with its faults.
  *
  * @param onFaults called with the nemeses' task, which ends when every fault is healed
+ * @param outlastsViolations true to go on after a violation, without online checking
  */
 export async function drive(
   prepared: Prepared,
   onFaults: (healed: Promise<unknown>) => void,
+  outlastsViolations = false,
 ): Promise<Driven> {
   const { log, options, system, nemeses, run, clients, coldData, readReplicas } = prepared;
   const clock = new RunClock(options, nemeses, log.calls, log.now);
@@ -88,7 +90,8 @@ export async function drive(
     supervise(clients.drive(stopped), "the clients"),
     supervise(run.beside?.(stopped), "the workload's background task"),
     supervise(healed, "the final heal"),
-    (run.model ?? run.parts ?? run.hasPrefixChecks ?? run.isStateless) && checkOnline(),
+    !outlastsViolations && (run.model ?? run.parts ?? run.hasPrefixChecks ?? run.isStateless) &&
+    checkOnline(),
   ]);
   log.drivenMs = log.now();
   for (const task of tasks) if (task.status === "rejected") throw task.reason;

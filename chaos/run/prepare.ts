@@ -15,7 +15,7 @@ import { REPLACE_MACHINE, REPLACEMENT_FLAGS } from "../nemeses/machine_replaceme
 import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
-import { findTraits, isModulePath, type Traits } from "../systems/capabilities.ts";
+import { findTraits, type Traits } from "../systems/capabilities.ts";
 import { ROOT } from "../systems/deno_command.ts";
 import { BUILT_IN_MODULES } from "../systems/external/mod.ts";
 import { createSystem } from "../systems/mod.ts";
@@ -23,19 +23,23 @@ import { explainUnavailable } from "../systems/unavailable_faults.ts";
 import type { Feature, Nemesis, System, SystemNode } from "../types.ts";
 import { Clients } from "../workloads/clients.ts";
 import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
-import { traceModule } from "../workloads/module/provenance.ts";
 import type { RecordedCall, WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import { BypassWatch } from "./bypass_watch.ts";
 import { Patience } from "./patience.ts";
 import type { RunLog } from "./run_log.ts";
-import { describeEnvironment, describeSystemModule } from "./versions.ts";
+import { describeCode } from "./versions.ts";
 
 export interface ProbeHooks {
   /**
-   * Called with the detected features of the system, before the clients start. It may return the
-   * workload and rate to use instead.
+   * Called with the detected features of the system, before the clients start. `undecided` has those
+   * whose probes were only rejected or timed out. It may return the workload and rate to use instead.
    */
-  readonly onOffers?: (offers: readonly Feature[]) => Pick<RunOptions, "workload" | "rate"> | void;
+  readonly onOffers?: (
+    offers: readonly Feature[],
+    undecided: readonly Feature[],
+  ) => Pick<RunOptions, "workload" | "rate"> | void;
+  /** The optional features to detect for `onOffers`. Default: all. */
+  readonly probes?: readonly Feature[] | undefined;
   /** True if an earlier run has probed the optional features. */
   readonly isProbed?: boolean;
 }
@@ -170,22 +174,15 @@ function selectNemeses({ nemeses, faults }: RunOptions, system: System): readonl
 
 /** Starts the system, unless it lacks a feature that the workload needs. Returns the time taken. */
 async function startSystem(log: RunLog, system: System, variant: WorkloadVariant): Promise<number> {
-  const { workload: name, mutant, includesSource } = log.options;
+  const { workload: name } = log.options;
   const workload = findWorkload(name, variant);
   const lacking = missingFeatures(workload, [...system.features]).join(", ");
   if (lacking !== "") {
     throw new Error(`${system.name} lacks ${lacking}, which the workload ${name} requires`);
   }
-  Object.assign(
-    log.versions,
-    await system.versions(),
-    isModulePath(log.options.system) && await describeSystemModule(log.options.system),
-    await describeEnvironment(),
-    mutant && { mutant },
-  );
-  log.provenance = await Promise.all(
-    name.split("+").filter(isModulePath).map((path) => traceModule(path, includesSource)),
-  );
+  const { versions, workloads } = await describeCode(log.options);
+  Object.assign(log.versions, await system.versions(), versions);
+  log.provenance = workloads;
   const beganMs = performance.now();
   await system.start();
   return performance.now() - beganMs;
@@ -196,11 +193,12 @@ async function offerFeatures(
   log: RunLog,
   system: System,
   onOffers: NonNullable<ProbeHooks["onOffers"]>,
+  probes: ProbeHooks["probes"],
 ): Promise<boolean> {
   const { seed } = log.options;
   await probeApi(system, ["kv"], `${seed}-kv`);
-  const offers = await detectCapabilities(system, String(seed));
-  const chosen = onOffers(system.features.has("steps") ? [...offers, "steps"] : offers);
+  const { offers, undecided } = await detectCapabilities(system, String(seed), probes);
+  const chosen = onOffers(system.features.has("steps") ? [...offers, "steps"] : offers, undecided);
   if (chosen) log.options = { ...log.options, workload: chosen.workload, rate: chosen.rate };
   return Boolean(chosen);
 }
@@ -213,7 +211,7 @@ async function offerFeatures(
 export async function prepare(
   log: RunLog,
   system: System,
-  { onOffers, isProbed = false }: ProbeHooks,
+  { onOffers, probes, isProbed = false }: ProbeHooks,
   root: string = ROOT,
 ): Promise<Prepared | undefined> {
   const { features } = system;
@@ -226,7 +224,7 @@ export async function prepare(
   if (chooseBySeed(seed).switchesPlacement) await system.membership?.switchLeaderPlacement?.();
 
   log.phase = "probing the API";
-  const hasChosen = onOffers !== undefined && await offerFeatures(log, system, onOffers);
+  const hasChosen = onOffers !== undefined && await offerFeatures(log, system, onOffers, probes);
   const probeExits = onOffers === undefined ? 0 : system.ends.length;
   if (onOffers !== undefined) await system.ready(READY_TIMEOUT_MS);
   const { options } = log;

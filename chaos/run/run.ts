@@ -7,12 +7,15 @@
 //
 // All processes are stopped on every path. An error in the runner never results in a pass.
 
+import { isDiskFull } from "../base/lines.ts";
+import { rememberSecrets } from "../base/secrets.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { findMutant, MutatedCheckout } from "../mutants/mutated_checkout.ts";
 import type { RunOptions } from "../options.ts";
+import type { CampaignLink } from "../report/data.ts";
 import { resetDirectory } from "../report/directory.ts";
-import { writeReport } from "../report/write.ts";
+import { dropData, writeReport } from "../report/write.ts";
 import type { System } from "../types.ts";
 import { conclude, type Execution, INTERRUPTED_CALLS_MAX } from "./conclude.ts";
 import { drive } from "./drive.ts";
@@ -32,6 +35,11 @@ export interface RunHooks extends ProbeHooks {
   readonly startedAt?: string;
   /** Called once, before the system is started. */
   readonly onStart?: (view: RunView) => void;
+  /** Called before the report is written, which may fail. */
+  readonly onVerdict?: (record: RunRecord) => void;
+  readonly campaign?: CampaignLink | undefined;
+  /** If true, a violation does not end the run before its time limit. */
+  readonly outlastsViolations?: boolean;
 }
 
 /** Time for which an interrupted run waits for its calls in flight and its heals. */
@@ -54,7 +62,11 @@ async function runPhases(
     const prepared = execution.prepared = await prepare(log, system, hooks, root);
     if (prepared === undefined) return;
     try {
-      const driven = execution.driven = await drive(prepared, (task) => faultsHealed = task);
+      const driven = execution.driven = await drive(
+        prepared,
+        (task) => faultsHealed = task,
+        hooks.outlastsViolations,
+      );
       if (!log.interrupted()) execution.recovered = await recover(prepared, driven);
     } finally {
       await prepared.close();
@@ -97,7 +109,7 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
   } catch (cause) {
     execution.problem = cause instanceof Error ? cause.message : String(cause);
   } finally {
-    log.history.close();
+    log.history.tryFlush();
     checkout?.remove();
   }
   return execution;
@@ -109,8 +121,10 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
  * @throws WorkloadError if a user's workload has failed, which leaves no verdict
  */
 export async function run(options: RunOptions, hooks: RunHooks): Promise<RunRecord> {
+  rememberSecrets([options.system, ...options.faults ?? []]);
   resetDirectory(hooks.out);
   const log = new RunLog(options, hooks.out, hooks.signal, hooks.startedAt);
+  using _history = log.history;
   hooks.onStart?.(log);
   const execution = await execute(log, hooks);
   log.phase = "checking";
@@ -120,7 +134,19 @@ export async function run(options: RunOptions, hooks: RunHooks): Promise<RunReco
     : undefined;
   const record = await conclude(log, execution, `${hooks.out}/nodes`);
   log.phase = "writing the report";
-  writeReport(record, hooks.out);
+  hooks.onVerdict?.(record);
+  const write = () => {
+    log.history.flush();
+    writeReport(record, hooks.out, hooks.campaign);
+  };
+  try {
+    write();
+  } catch (cause) {
+    if (!isDiskFull(cause)) throw cause;
+    // The nodes' data may be what fills the disk, and is worth less than the report.
+    dropData(`${hooks.out}/nodes`);
+    write();
+  }
   if (record.workloadError !== undefined) throw record.workloadError;
   return record;
 }

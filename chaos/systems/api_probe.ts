@@ -34,14 +34,17 @@ export interface ProbeResult {
 
 /** Statuses that prove nothing: a follower may always reject, and a starting node may fail. */
 const UNDECIDED: readonly number[] = [421, 429, 500, 502, 503, 504];
+/** Those of them that ask the client to try again, and so do not show that a route is missing. */
+const TRANSIENT: readonly number[] = UNDECIDED.filter((status) => status !== 500);
 /** Time allowed for at least one node to complete the probe. */
 const SERVE_TIMEOUT_MS = 15_000;
 const REQUEST_TIMEOUT_MS = 5000;
 /**
- * Number of probes that may fail on a feature alone, or the time that they may take, before the
- * feature counts as unsupported. Many servers drop the connection or return 500 on an unknown route.
+ * Number of probes that may fail on a feature alone before it counts as unsupported. Many servers
+ * drop the connection or return 500 on an unknown route. A transient failure does not count.
  */
 const FEATURE_ATTEMPTS_MAX = 6;
+/** Time for which a run probes an optional feature that gets no definite response. */
 const FEATURE_TIMEOUT_MS = 4000;
 const PAUSE_MS = 100;
 /** Maximum length of a response body quoted in an error. */
@@ -56,7 +59,22 @@ function formatResponse({ status, text }: ProbeResponse): string {
   return `${status} ${body === "" ? "without a body" : body}`;
 }
 
-class Undecided extends Error {}
+class Undecided extends Error {
+  /** True after a timeout or a status of `TRANSIENT`. */
+  readonly isTransient: boolean;
+
+  constructor(message: string, isTransient: boolean) {
+    super(message);
+    this.isTransient = isTransient;
+  }
+}
+
+function isTimeout(cause: unknown): boolean {
+  return cause instanceof DOMException && cause.name === "TimeoutError";
+}
+
+/** The probes of an optional feature failed only transiently, so the system may yet have it. */
+class FeatureUnavailable extends Error {}
 
 /** A node served plain reads and writes, but gave no definite response for a feature. */
 class FeatureUndecided extends Undecided {}
@@ -95,10 +113,11 @@ class NodeProbe {
       result = { status: response.status, text, json: tryParseJson(text) };
     } catch (cause) {
       const text = cause instanceof Error ? cause.message : String(cause);
-      throw new Undecided(`${method} ${path} got no response (${text})`);
+      throw new Undecided(`${method} ${path} got no response (${text})`, isTimeout(cause));
     }
     if (UNDECIDED.includes(result.status)) {
-      throw new Undecided(`${method} ${path} returned ${formatResponse(result)}`);
+      const message = `${method} ${path} returned ${formatResponse(result)}`;
+      throw new Undecided(message, TRANSIENT.includes(result.status));
     }
     return result;
   }
@@ -121,16 +140,19 @@ class NodeProbe {
   }
 
   async #open(path: string): Promise<ProbeResponse> {
+    let result: ProbeResponse;
     try {
       const response = await fetch(`http://${this.#node.http}${path}`, {
         signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       });
       await response.body?.cancel();
       const text = response.headers.get("Content-Type") ?? "";
-      return { status: response.status, text, json: undefined };
+      result = { status: response.status, text, json: undefined };
     } catch (cause) {
-      throw new Undecided(`GET ${path} got no response (${cause})`);
+      throw new Undecided(`GET ${path} got no response (${cause})`, isTimeout(cause));
     }
+    if (!TRANSIENT.includes(result.status)) return result;
+    throw new Undecided(`GET ${path} returned ${result.status}`, true);
   }
 
   async #repeats(leases: TtlBehaviour): Promise<boolean> {
@@ -160,7 +182,9 @@ class NodeProbe {
         repeats: await this.#features(needs, leases, path, second, reportsNew),
       };
     } catch (cause) {
-      throw cause instanceof Undecided ? new FeatureUndecided(cause.message) : cause;
+      throw cause instanceof Undecided
+        ? new FeatureUndecided(cause.message, cause.isTransient)
+        : cause;
     }
   }
 
@@ -298,9 +322,11 @@ export async function probeApi(
         last = `${node.name}, ${cause.message}`;
         if (!(cause instanceof FeatureUndecided) || traits.length > 0) continue;
         const tookMs = performance.now() - startMs;
+        if (!cause.isTransient) rejections++;
         const isSettled = isOptional
-          ? ++rejections >= FEATURE_ATTEMPTS_MAX || tookMs > FEATURE_TIMEOUT_MS
+          ? rejections >= FEATURE_ATTEMPTS_MAX || tookMs > FEATURE_TIMEOUT_MS
           : tookMs > SERVE_TIMEOUT_MS;
+        if (isSettled && isOptional && cause.isTransient) throw new FeatureUnavailable(last);
         if (isSettled) {
           const feature = needs.filter((need) => need !== "kv").join(", ");
           const fault = `the system does not support ${feature}`;
@@ -331,21 +357,25 @@ const OPTIONAL_FEATURES = [
 /** Features whose workloads rely on the status 201 for a new key. */
 const NEED_CREATED_STATUS: readonly Feature[] = ["txn", "scan", "watch"];
 
-/** Detects the features that the system supports by probing for each. */
+/** Probes for each of `features`. `undecided` has those whose probes failed only transiently. */
 export async function detectCapabilities(
   system: System,
   runId: string,
-): Promise<readonly Feature[]> {
-  const found = await Promise.all(OPTIONAL_FEATURES.map(async (feature) => {
+  features: readonly Feature[] = OPTIONAL_FEATURES,
+): Promise<{ offers: Feature[]; undecided: Feature[] }> {
+  const answers = await Promise.all(features.map(async (feature) => {
     try {
       const { tellsNew } = await probeApi(system, [feature], `${runId}-${feature}`, true);
-      return tellsNew || !NEED_CREATED_STATUS.includes(feature) ? [feature] : [];
+      return tellsNew || !NEED_CREATED_STATUS.includes(feature);
     } catch (cause) {
-      if (cause instanceof ContractError) return [];
+      if (cause instanceof ContractError) return false;
+      if (cause instanceof FeatureUnavailable) return undefined;
       throw cause;
     }
   }));
-  const offers = found.flat();
   // Conditions include compare-and-set.
-  return ["kv", ...offers.filter((one) => one !== "cas" || !offers.includes("conditions"))];
+  const hasConditions = answers[features.indexOf("conditions")] === true;
+  const select = (answer: boolean | undefined) =>
+    features.filter((feature, i) => answers[i] === answer && !(feature === "cas" && hasConditions));
+  return { offers: ["kv", ...select(true)], undecided: select(undefined) };
 }

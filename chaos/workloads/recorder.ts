@@ -2,7 +2,7 @@
 // the order of observation. As in Jepsen, a client must switch to a new process after an
 // indeterminate call.
 
-import { hidePasswords } from "../base/secrets.ts";
+import { hideSecrets } from "../base/secrets.ts";
 import type { Fault } from "../types.ts";
 import type { Call, Outcome, RecordedCall } from "./types.ts";
 
@@ -86,8 +86,8 @@ export class Recorder {
     statements: readonly string[] = [],
   ): void {
     if (this.#isClosed) return;
-    // A library's error may quote its connection URL.
-    const outcome = given.type === "ok" ? given : { ...given, error: hidePasswords(given.error) };
+    // A library's error may quote its connection URL, and a system's its command.
+    const outcome = given.type === "ok" ? given : { ...given, error: hideSecrets(given.error) };
     if (statements.length > 0) recorded.statements = statements;
     recorded.outcome = outcome;
     recorded.doneMs = this.#now();

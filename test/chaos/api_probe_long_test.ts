@@ -36,7 +36,7 @@ Deno.test("probing detects a program's features, which determine its workloads",
     await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));
     const http = `127.0.0.1:${server.addr.port}`;
     const system = { nodes: [{ name: "n1", http }] } as unknown as System;
-    const found = await detectCapabilities(system, "1");
+    const { offers: found } = await detectCapabilities(system, "1");
     assertEquals([found, rankWorkloads(found)], [[...offers], [...workloads]]);
   }
   assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 8);
@@ -63,6 +63,30 @@ Deno.test("unknown requests that are dropped, fail or are taken for plain writes
       },
     );
     const system = { nodes: [{ name: "n1", http: `127.0.0.1:${server.addr.port}` }] };
-    assertEquals(await detectCapabilities(system as unknown as System, "1"), ["kv"]);
+    assertEquals(await detectCapabilities(system as unknown as System, "1"), {
+      offers: ["kv"],
+      undecided: [],
+    });
+  }
+});
+
+Deno.test("a feature that answers 503 is probed until it serves, or else stays undecided", async () => {
+  const handler = store(true);
+  for (const rejections of [10, Infinity]) {
+    let left = rejections;
+    await using server = Deno.serve(
+      { hostname: "127.0.0.1", port: 0, onListen() {} },
+      (request) =>
+        request.headers.has("If-Match") && left-- > 0
+          ? new Response(null, { status: 503 })
+          : handler(request),
+    );
+    const system = { nodes: [{ name: "n1", http: `127.0.0.1:${server.addr.port}` }] };
+    assertEquals(
+      await detectCapabilities(system, String(rejections), ["conditions", "txn"]),
+      rejections === Infinity
+        ? { offers: ["kv"], undecided: ["conditions"] }
+        : { offers: ["kv", "conditions"], undecided: [] },
+    );
   }
 });

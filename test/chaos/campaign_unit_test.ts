@@ -1,44 +1,29 @@
 // Tests of campaigns with made-up runs: verdicts, resumption, budgets, findings and shrinking.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { existsSync } from "node:fs";
+import { loadBaseline } from "../../chaos/campaign/baseline.ts";
 import { estimateTimeLeftMs } from "../../chaos/campaign/budget.ts";
-import { listTestCases } from "../../chaos/campaign/ci_cases.ts";
-import {
-  loadBaseline,
-  loadCampaign,
-  saveCampaign,
-  vacateFolder,
-} from "../../chaos/campaign/folder.ts";
+import { loadCampaign, saveCampaign, vacateFolder } from "../../chaos/campaign/folder.ts";
 import { overviewPage } from "../../chaos/campaign/overview.ts";
 import { checkClientBypass } from "../../chaos/check/client_bypass.ts";
 import { UsageError } from "../../chaos/cli/cli_options.ts";
 import { runName, stepName } from "../../chaos/options.ts";
+import { listContents } from "../../chaos/report/directory.ts";
 import { chooseBySeed } from "../../chaos/run/prepare.ts";
-import { execute, OVERHEAD_MS, plan, violation } from "./fake_campaign.ts";
+import {
+  execute,
+  executeAndSave,
+  ifReal,
+  isCanary,
+  listCases,
+  OVERHEAD_MS,
+  plan,
+  testInFolder,
+  violation,
+} from "./fake_campaign.ts";
 
 const MATRIX = ["--workload", "register,bank", "--nemesis", "kill,pause", "--seed", "3"];
 const STORE = ["--system", "cmd:DB_KEY=hunter2 ./store {port}"];
-const isCanary = ({ system }) => system.startsWith("wrong-");
-const ifReal = (resultOf) => (options) => isCanary(options) ? {} : resultOf(options);
-const listCases = ({ campaign, summary }) => listTestCases(campaign, summary, "out");
-
-function testInFolder(name: string, test: (dir: string) => Promise<void>): void {
-  Deno.test(name, async () => {
-    const out = Deno.makeTempDirSync();
-    try {
-      await test(`${out}/campaign-1`);
-    } finally {
-      Deno.removeSync(out, { recursive: true });
-    }
-  });
-}
-
-async function executeAndSave(dir, campaign, resultOf?, more = {}) {
-  const done = await execute(campaign, resultOf, { dir, ...more });
-  saveCampaign(campaign, dir);
-  return done;
-}
 
 function readFiles(dir: string): string {
   return ["campaign.json", "findings.json", "index.html"]
@@ -100,7 +85,7 @@ for (const args of [MATRIX, [...STORE, "--workload", "each", "--nemesis", "kill"
     const whole = await execute(plan(...args));
     const first = await executeAndSave(dir, plan(...args), undefined, { interruptAt: 3 });
     assertEquals(first.valid, "unknown");
-    assertStringIncludes(first.output, "remaining: --resume");
+    assertStringIncludes(first.output, "remaining: deno task chaos --resume reports/campaign-1");
     const second = await executeAndSave(dir, loadCampaign(dir));
     assertEquals([second.valid, listCases(second)], [true, listCases(whole)]);
     assertEquals(second.runs.map(runName), whole.runs.slice(2).map(runName));
@@ -137,6 +122,7 @@ testInFolder("a resumed campaign takes no foreign results, and loses no violatio
 testInFolder("only an interrupted plan keeps secrets", async (dir) => {
   await executeAndSave(dir, plan(...STORE), undefined, { interruptAt: 2 });
   assertStringIncludes(Deno.readTextFileSync(`${dir}/campaign.json`), "hunter2");
+  assertEquals(Deno.statSync(`${dir}/campaign.json`).mode & 0o777, 0o600);
   Deno.removeSync(`${dir}/campaign.json`);
   Deno.writeTextFileSync(`${dir}/campaign.json`, "");
   assert(!readFiles(dir).includes("hunter2"));
@@ -151,7 +137,7 @@ testInFolder(
   async (dir) => {
     const repeat = async (resultOf) => {
       const moved = vacateFolder(dir);
-      assert(!existsSync(dir));
+      assertEquals(listContents(dir), []);
       await executeAndSave(dir, plan(...MATRIX), resultOf);
       return moved?.slice(dir.length);
     };
@@ -269,7 +255,7 @@ Deno.test("the overview opens with one finding for each anomaly and workload", a
   assertEquals(summary.findings[0].report, "pontoon-register-kill-4");
   const html = overviewPage(campaign, "out");
   assertStringIncludes(html, "<h1>Lost write, in 2 of 4 runs, and 2 other findings.</h1>");
-  assertStringIncludes(html, "lost write: &lt;example>.");
+  assertStringIncludes(html, "lost write: &lt;example&gt;.");
   assertStringIncludes(html, "chaos --workload register,bank --nemesis kill,pause");
   for (const { path } of campaign.runs) assertStringIncludes(html, `href="${path}/index.html"`);
 });
@@ -280,10 +266,13 @@ testInFolder("a comparison marks findings as new, seen again or not seen", async
       workload === "bank" && nemeses[0] === "kill" && violation(...anomalies)
     );
   await executeAndSave(dir, plan(...MATRIX), find("a", "b"));
-  assertEquals(loadBaseline(`${dir}/missing`), undefined);
-  assertEquals(loadBaseline(`${dir}/..`).findings, loadBaseline(dir).findings);
+  assertEquals(loadBaseline(`${dir}/missing`, "pontoon"), undefined);
+  assertEquals(
+    loadBaseline(`${dir}/..`, "pontoon").findings,
+    loadBaseline(dir, "pontoon").findings,
+  );
   const compare = (resultOf) =>
-    execute({ ...plan(...MATRIX), baseline: loadBaseline(dir) }, resultOf);
+    execute({ ...plan(...MATRIX), baseline: loadBaseline(dir, "pontoon") }, resultOf);
   const { summary } = await compare(find("b", "c"));
   assertEquals(
     [...summary.findings, ...summary.notSeen].map(({ anomaly, status }) => [anomaly, status]),
@@ -293,7 +282,7 @@ testInFolder("a comparison marks findings as new, seen again or not seen", async
   assertEquals(clean.valid, true);
   assertStringIncludes(clean.output, "A, not seen in 2 runs, 1 of them with its faults");
   const crashed = await compare(ifReal(() => ({ valid: "unknown" })));
-  assertStringIncludes(crashed.output, "A, not seen in 0 runs");
+  assertStringIncludes(crashed.output, "A, which no run could have shown");
 });
 
 const FAULTS = ["partition", "kill-leader", "pause", "kill-all"];

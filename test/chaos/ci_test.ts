@@ -9,8 +9,8 @@ const runs = [[true, ""], [false, "a <b> & \0 | c"], ["unknown", "nothing\nbit"]
 
 Deno.test("JUnit XML distinguishes violations from inconclusive runs and escapes system output", () => {
   const text = junitXml(runs as never);
-  assertStringIncludes(text, 'tests="3" failures="1" errors="1"');
-  assertStringIncludes(text, '<failure message="a &lt;b> &amp;  | c">');
+  assertStringIncludes(text, 'tests="3" failures="1" errors="1" time="4.500"');
+  assertStringIncludes(text, '<failure message="a &lt;b&gt; &amp;  | c">');
   assertEquals(text.match(/<testcase /g)!.length, 3);
 });
 

@@ -36,12 +36,12 @@ Deno.test("renderDiagram() draws lifelines, the last messages, elections, crashe
   assertEquals(svg.split("<g>").length - 1, 500);
   for (
     const words of [
-      "a &lt;title>",
+      "a &lt;title&gt;",
       "leads p1 in term 2",
       "end of life 1",
       "partition {left:[&quot;n0&quot;]}",
       "one leader per term",
-      "p1 Append t1 i599 &lt;&amp;>",
+      "p1 Append t1 i599 &lt;&amp;&gt;",
     ]
   ) assertStringIncludes(svg, words);
   assert(!svg.includes("NaN") && !svg.includes("undefined"));

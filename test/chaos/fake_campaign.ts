@@ -1,7 +1,8 @@
 // Test helper that runs the campaign of a command line with made-up results and a fake clock.
 
 import type { Campaign } from "../../chaos/campaign/campaign.ts";
-import { describeUnreportedRun } from "../../chaos/campaign/folder.ts";
+import { listTestCases } from "../../chaos/campaign/ci_cases.ts";
+import { describeUnreportedRun, saveCampaign } from "../../chaos/campaign/folder.ts";
 import { runCampaign } from "../../chaos/campaign/runner.ts";
 import { formatConclusion, summarizeCampaign } from "../../chaos/campaign/summary.ts";
 import { parseCommand } from "../../chaos/cli/cli_options.ts";
@@ -34,11 +35,17 @@ export function violation(...anomalies: string[]) {
 /**
  * Runs `campaign`. A run holds, and a canary is caught, unless `resultOf` returns other results.
  * `interruptAt` is the number of the run that Ctrl-C hits, and `dir` gets the runs' results.
+ * `unavailable` returns the features whose probes get 503 in the run with that number.
  */
 export async function execute(
   campaign: Campaign,
   resultOf: (options: RunOptions) => object = () => ({}),
-  { interruptAt = Infinity, offers = CAPABILITIES.program.features, dir = undefined } = {},
+  {
+    interruptAt = Infinity,
+    offers = CAPABILITIES.program.features,
+    dir = undefined,
+    unavailable = (_run: number) => [],
+  } = {},
 ) {
   const runs: RunOptions[] = [];
   const lines: string[] = [];
@@ -48,9 +55,12 @@ export async function execute(
   let activeMax = 0;
   await runCampaign(campaign, {
     async run(planned, attempt) {
-      const options = { ...attempt.options, ...attempt.onOffers?.(offers) };
-      planned.path = runName(options);
       planned.startedAt = crypto.randomUUID();
+      const isAsked = (feature) => attempt.probes?.includes(feature) ?? true;
+      const undecided = unavailable(runs.length + 1).filter(isAsked);
+      const offered = offers.filter((one) => isAsked(one) && !undecided.includes(one));
+      const options = { ...attempt.options, ...attempt.onOffers?.(offered, undecided) };
+      planned.path = runName(options);
       runs.push(options);
       if (runs.length === interruptAt) interrupt.abort();
       const results = {
@@ -60,6 +70,7 @@ export async function execute(
         ...resultOf(options),
         ...interrupt.signal.aborted && { valid: "unknown", interrupted: true },
       };
+      if (results.valid === false) results.checked ??= options.workload.split("+");
       nowMs += options.timeLimitMs + OVERHEAD_MS;
       activeMax = Math.max(activeMax, ++active);
       await Promise.resolve();
@@ -81,3 +92,25 @@ export async function execute(
   const output = [...lines, ...formatConclusion(campaign, "reports/campaign-1")].join("\n");
   return { campaign, summary, valid: summary.valid, runs, output, nowMs, activeMax };
 }
+
+/** Declares a test that gets the path of a campaign's folder in a temporary `--out`. */
+export function testInFolder(name: string, test: (dir: string) => Promise<void> | void): void {
+  Deno.test(name, async () => {
+    const out = Deno.makeTempDirSync();
+    try {
+      await test(`${out}/campaign-1`);
+    } finally {
+      Deno.removeSync(out, { recursive: true });
+    }
+  });
+}
+
+export async function executeAndSave(dir, campaign, resultOf?, more = {}) {
+  const done = await execute(campaign, resultOf, { dir, ...more });
+  saveCampaign(campaign, dir);
+  return done;
+}
+
+export const isCanary = ({ system }) => system.startsWith("wrong-");
+export const ifReal = (resultOf) => (options) => isCanary(options) ? {} : resultOf(options);
+export const listCases = ({ campaign, summary }) => listTestCases(campaign, summary, "out");

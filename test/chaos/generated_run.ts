@@ -41,7 +41,7 @@ for (let i = 0; nowMs < options.timeLimitMs; i++) {
   const times = { atMs: nowMs, untilMs: nowMs + FAULT_MS };
   log.faults.push({ kind: "kill", targets: ["n1"], bit: true, detail: "", ...times });
 }
-log.history.close();
+log.history.flush();
 performance.now = realNow;
 
 const stopped = { atMs: nowMs, exits: [], figures: [] };

@@ -161,7 +161,7 @@ for (
       assertMatch(anomalies!.headline, /^Lost update: T1/);
       assertEquals(anomalies!.examples![0], anomalies!.headline);
       assertEquals(anomalies!.counts["dirty write"], undefined);
-      const section = renderTransactions(anomalies, calls);
+      const section = String(renderTransactions(anomalies, calls));
       assertStringIncludes(section, '<svg class="cycle"');
       assertEquals(/;get(>|&)/.test(section), isNative);
     },

@@ -48,7 +48,7 @@ Deno.test("the runner's own pause is labelled, and is neither an outage nor a lo
     elapsedMs: 15_000,
     phases: [{ name: "running", atMs: 0 }, { name: "healing", atMs: 4000 }],
   });
-  assertMatch(report["longest outage"], /^0\.0 s/);
+  assertMatch(report["longest outage"], /^4\.0 ms/);
   assertMatch(report.throughput, /^100\/s; successful, in 5\.0 s/);
   assertEquals(report.pauses, [
     { from: 3994, to: 14_000, label: "runner paused: waiting for the nodes" },
@@ -63,7 +63,7 @@ Deno.test("an outage lasts while calls fail or hang, on both sides of a pause", 
   assertMatch(measure([0, 2, OK], [2, 3, REFUSED], [13, 15, REFUSED], [15, 20, OK]), /^3\.0 s/);
   assertMatch(measure([0, 2, OK], [2, 4, REFUSED]), /^2\.0 s/);
   assertMatch(measure([0, 2, OK], [2, 3, undefined]), /^18(\.0)? s/);
-  assertMatch(measure([0, 9, { type: "fail", error: "conflict: held" }]), /^0\.0 s/);
+  assertMatch(measure([0, 9, { type: "fail", error: "conflict: held" }]), /^4\.0 ms/);
 });
 
 Deno.test("the counts include open calls, and the latencies only successes", () => {

@@ -1,7 +1,12 @@
 // Tests that a command without its secrets repeats the run, or fails and names the variable.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { hideVariables, SecretHider } from "../../chaos/base/secrets.ts";
+import {
+  hideSecrets,
+  hideVariables,
+  rememberSecrets,
+  SecretHider,
+} from "../../chaos/base/secrets.ts";
 import { shellQuote } from "../../chaos/options.ts";
 import { shellSplit } from "../../chaos/systems/program/shell_split.ts";
 
@@ -62,4 +67,20 @@ Deno.test("a hidden value is not replaced by a variable that the shell has for a
   }
   const same = `PATH=${shellQuote(Deno.env.get("PATH"))} store`;
   assertEquals(hideVariables(same), "PATH=$PATH store");
+});
+
+Deno.test("a value that a command hides is hidden in errors, however they quote it", () => {
+  Deno.env.set("CHAOS_TEST_VALUE", "from-the-environment");
+  rememberSecrets([
+    `cmd:LOG=info REGION=antarctica ./store {port} --token 'tok"en/0123456789' --password=pw12`,
+    `f: sh -c './a --secret "$CHAOS_TEST_VALUE" db://me:in-a-url@host' / true`,
+  ]);
+  Deno.env.delete("CHAOS_TEST_VALUE");
+  for (
+    const quoted of [
+      ...['tok"en/0123456789', 'tok\\"en/0123456789', "tok%22en%2F0123456789", 'tok"en/0123'],
+      ...["pw12", "antarctica", "from-the-environment", "in-a-url"],
+    ]
+  ) assertEquals(hideSecrets(`bad ${quoted}, (${quoted})`), "bad ***, (***)");
+  assertEquals(hideSecrets("info: no token for antarctic"), "info: no token for antarctic");
 });

@@ -2,12 +2,19 @@
 // more output, so that the program never blocks on a full pipe.
 
 import { closeSync, openSync, writeSync } from "node:fs";
+import { choosePrivateMode } from "../../../src/platform/private_files.ts";
+import { isDiskFull } from "../../base/lines.ts";
 
 export const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 export const TAIL_BYTES_MAX = 256 * 1024;
 
 function writeAll(file: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length;) at += writeSync(file, bytes, at, bytes.length - at);
+  try {
+    for (let at = 0; at < bytes.length;) at += writeSync(file, bytes, at, bytes.length - at);
+  } catch (cause) {
+    // A full disk costs the log some lines. It must not end a run that may have found a violation.
+    if (!isDiskFull(cause)) throw cause;
+  }
 }
 
 export class BoundedLog {
@@ -20,7 +27,7 @@ export class BoundedLog {
   #isClosed = false;
 
   constructor(path: string) {
-    this.#file = openSync(path, "a");
+    this.#file = openSync(path, "a", choosePrivateMode(path));
   }
 
   /**

@@ -45,7 +45,7 @@ export class ReaperClient {
 
   /** Closes the reaper's stdin and waits until it has killed all marked processes and exited. */
   async close(): Promise<void> {
-    this.#child?.stdin?.end("done\n");
+    if (this.#child?.stdin?.writableEnded === false) this.#child.stdin.end("done\n");
     await this.#ended;
   }
 }

@@ -1,14 +1,19 @@
 // Starts the host of a workload module and sends it requests. The first error, exit or timeout of
-// the module ends the host, and fails every request from then on.
+// the module ends the host, and fails every request from then on. The processes that the module
+// has started end with the host, and whatever they print is escaped.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import process from "node:process";
 import { createInterface } from "node:readline";
 import { hostCommand } from "../../base/host_command.ts";
 import { prepareImports } from "../../base/import_map.ts";
+import { printError } from "../../base/terminal.ts";
 import { userFolder } from "../../systems/program/command.ts";
+import { MARK } from "../../systems/program/process_tree.ts";
+import { ReaperClient } from "../../systems/program/reaper_client.ts";
 import { type HostApi, type HostResponse, RESPONSE_MARK } from "./protocol.ts";
 
 /** A fault of a workload module. It says nothing about the system under test. */
@@ -36,6 +41,7 @@ export class HostProcess {
   readonly #path: string;
   readonly #child: ChildProcess;
   readonly #exited: Promise<unknown>;
+  readonly #reaper = new ReaperClient();
   readonly #pending = new Map<number, Pending>();
   #lastId = 0;
   #failure: WorkloadError | undefined;
@@ -57,12 +63,17 @@ export class HostProcess {
     this.#child = spawn(program, [...args], {
       cwd: folder,
       detached: true,
-      stdio: ["pipe", "pipe", "inherit"],
+      env: { ...process.env, NO_COLOR: "1", [MARK]: this.#reaper.createMark("workload") },
+      stdio: ["pipe", "pipe", "pipe"],
     });
+    if (this.#child.pid !== undefined) this.#reaper.watch(this.#child.pid);
+    // The module's own processes would keep the pipes open.
+    this.#child.on("exit", () => this.#reaper.close());
     this.#child.stdin!.on("error", () => {});
     this.#exited = new Promise((done) => this.#child.on("close", done).on("error", done))
       .then((code) => this.#fail(`its process exited with ${code ?? "a signal"}`));
     createInterface({ input: this.#child.stdout! }).on("line", (line) => this.#receive(line));
+    createInterface({ input: this.#child.stderr! }).on("line", printError);
   }
 
   /** The module's first failure. */
@@ -114,11 +125,13 @@ export class HostProcess {
 
   async stop(): Promise<void> {
     this.#end(new Error(`the workload ${this.#path} was stopped`));
+    await this.#reaper.close();
+    this.#child.stderr!.destroy();
     await this.#exited;
   }
 
   #receive(line: string): void {
-    if (!line.startsWith(RESPONSE_MARK)) return void (line !== "" && console.error(line));
+    if (!line.startsWith(RESPONSE_MARK)) return void (line !== "" && printError(line));
     const { id = 0, result, error }: HostResponse = JSON.parse(line.slice(RESPONSE_MARK.length));
     const pending = this.#pending.get(id);
     if (error === undefined) pending?.resolve(result as never);

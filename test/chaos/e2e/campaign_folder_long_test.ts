@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { shellQuote } from "../../../chaos/options.ts";
-import { ChaosProcess } from "../chaos_process.ts";
+import { ChaosProcess, processesWith, until } from "../chaos_process.ts";
 
 const STORE = fileURLToPath(new URL("../matrix/store.ts", import.meta.url));
 const PROGRAM = [Deno.execPath(), "run", "-A", "--no-config", STORE].map(shellQuote).join(" ");
@@ -110,3 +110,134 @@ testInFolder(
     assert(!Deno.readTextFileSync(path).includes("hunter2"));
   },
 );
+
+/** Writes a workload that makes no request. `members` override its own. */
+function writeWorkload(path: string, members: string, head = ""): string[] {
+  Deno.writeTextFileSync(
+    path,
+    `${head}
+    export default {
+      kinds: ["ask"],
+      *generate() { for (;;) yield { f: "ask" }; },
+      perform: () => null,
+      check: () => [],
+      ${members}
+    };`,
+  );
+  return ["--workload", path, "--nemesis", "none", "--canary", "none"];
+}
+
+testInFolder("an accepted finding passes, and its run goes on to its time limit", async (out) => {
+  const args = [
+    ...SYSTEM,
+    ...SHORT,
+    ..."-w register --nemesis none --runs 2 --canary none".split(" "),
+  ];
+  const known = ["stale read", "lost write"]
+    .map((anomaly) => ({ system: SYSTEM[1], workload: "register", anomaly }));
+  Deno.writeTextFileSync(`${out}/known.json`, JSON.stringify(known));
+  const { code, output, junit } = await chaos(out, ...args, "--accept", `${out}/known.json`);
+  assertEquals(code, 0, output);
+  assertMatch(output, /^accepted: [^]*^Stale read, in 2 of 2 runs .*\(accepted\)/m);
+  assertStringIncludes(junit, 'tests="2" failures="0" errors="0"');
+  const report = `${out}/campaign-4/${
+    readJson(`${out}/campaign-4/findings.json`).findings[0].report
+  }`;
+  assertEquals(readJson(`${report}/results.json`).checked, ["register"]);
+  assertStringIncludes(Deno.readTextFileSync(`${report}/index.html`), 'href="../index.html"');
+});
+
+testInFolder(
+  "a running campaign keeps its folder, and only the same code resumes it",
+  async (out) => {
+    const [script, workload] = [`${out}/start.sh`, `${out}/ask.js`];
+    Deno.writeTextFileSync(script, `exec ${PROGRAM} "$@"`);
+    const args = [
+      ...["--system", `cmd:sh ${script} {port} {name} {data} single correct`, ...SHORT],
+      ...[...writeWorkload(workload, ""), "--time-limit", "1s", "--budget", "10m"],
+    ];
+    const resume = ["--resume", `${out}/campaign-4`];
+    const tool = new ChaosProcess([...args, "--out", out]);
+    try {
+      await tool.prints("[2, ");
+      for (const second of [args, resume]) {
+        const { code, output } = await chaos(out, ...second);
+        assertEquals([code, /another campaign is running/.test(output)], [2, true], output);
+      }
+      Deno.kill(tool.runner(), "SIGKILL");
+      await tool.ended();
+    } finally {
+      await tool.dispose();
+    }
+    for (const path of [script, workload]) {
+      const text = Deno.readTextFileSync(path);
+      Deno.writeTextFileSync(path, `${text}\n`);
+      const { code, output, junit } = await chaos(out, ...resume);
+      assertEquals(code, 2, output);
+      assertMatch(junit, new RegExp(`<error message="Cannot resume \\S+ \\S*${path} changed`));
+      Deno.writeTextFileSync(path, text);
+    }
+    const plan = `${out}/campaign-4/campaign.json`;
+    Deno.writeTextFileSync(plan, JSON.stringify({ ...readJson(plan), usedMs: 600_000 }));
+    assertEquals((await chaos(out, ...resume)).code, 0);
+  },
+);
+
+testInFolder("a command that cannot start replaces the JUnit file with its error", async (out) => {
+  for (const args of [["--earthquake"], ["--workload", `${out}/missing.js`]]) {
+    Deno.writeTextFileSync(`${out}/junit.xml`, "the last night's");
+    assertMatch((await chaos(out, ...args)).junit, /<error message=".*(earthquake|missing\.js)/);
+  }
+});
+
+testInFolder("a workload leaks no secret, no control character and no process", async (out) => {
+  const workload = writeWorkload(
+    `${out}/loud.js`,
+    `setup() {
+      spawn("sh", ["-c", "sleep 90; : ${out}"], { detached: true, stdio: "inherit" });
+      console.log(TEXT), console.error(TEXT);
+      return [];
+    },
+    check: () => [TEXT],`,
+    `import { spawn } from "node:child_process"; const TEXT = "\\x1b[2J hunter2";`,
+  );
+  const { code, output, junit } = await chaos(
+    out,
+    ...SYSTEM,
+    ...SHORT,
+    ...workload,
+    "--time-limit=1s",
+  );
+  assertEquals(code, 1, output);
+  assertEquals(output.match(/\\u001b\[2J \*\*\*/g).length, 3, output);
+  const [, report] = /^ {2}(\S+)\/index\.html/m.exec(output);
+  const files = ["results.json", "index.html"].map((name) =>
+    Deno.readTextFileSync(`${report}/${name}`)
+  );
+  assert(![output, junit, ...files].join().includes("hunter2"));
+  assert(!output.includes("\x1b"));
+  assertEquals(Deno.statSync(`${report}/nodes/n1.log`).mode & 0o777, 0o600);
+  await until("the workload's process has ended", 5000, () => processesWith(out).length === 0);
+});
+
+testInFolder("a violation stands although its report cannot be written", async (out) => {
+  // The check runs just before the report, and takes the name of its first file.
+  const workload = writeWorkload(
+    `${out}/blocks.js`,
+    `check() {
+      const { name } = [...Deno.readDirSync(".")].find(({ isDirectory }) => isDirectory);
+      Deno.mkdirSync(name + "/results.json", { recursive: true });
+      return ["it is wrong"];
+    },`,
+  );
+  const { code, output, junit } = await chaos(
+    out,
+    ...SYSTEM,
+    ...SHORT,
+    ...workload,
+    "--time-limit=1s",
+  );
+  assertEquals(code, 1, output);
+  assertMatch(output, /^VIOLATION: .*it is wrong[^]*^chaos: .*results\.json/m);
+  assertStringIncludes(junit, 'failures="1"');
+});

@@ -1,5 +1,5 @@
 // Bugs of recovery that a store of any shape can have. They wrap the store's handler of client
-// requests, and all but `panic` begin with the node's first restart.
+// requests, and all but `panic` and `never-writes` begin with the node's first restart.
 
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { crc32 } from "node:zlib";
@@ -9,6 +9,7 @@ export const SERVICE_BUGS = {
   "stuck-range": "A quarter of the keys never accept a write again",
   "unreadable-key": "The key that was written last before a crash cannot be read",
   "read-only": "No write succeeds again",
+  "never-writes": "No write of the workload ever succeeds",
   "dead-node": "The last node never serves again",
   "degraded": "Nineteen of twenty requests are refused",
   "panic": "A node exits by itself",
@@ -59,6 +60,9 @@ export function withServiceBug(
       appendFileSync(panicked, "");
       console.error("panic: assertion failed");
       Deno.exit(101);
+    }
+    if (bug === "never-writes" && isWrite && isOfWorkload(key)) {
+      return Response.json({ code: bug }, { status: 503 });
     }
     if (hasRestarted && refuses(key, isWrite)) return Response.json({ code: bug }, { status: 503 });
     const response = await handler(request);

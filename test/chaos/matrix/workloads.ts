@@ -32,6 +32,9 @@ const AS_TEXT =
   `perform: async (op, node) => (await correct.perform(op, node))?.toString() ?? null`;
 const WITH_DEFAULT = `model: { ...model, init: () => 1 }, ${AS_TEXT.replace("?? null", "?? 1")}`;
 
+/** Starts a process that inherits the workload's pipes, and would keep them open. */
+const START_PROCESS = `new Deno.Command("sleep", { args: ["90"] }).spawn()`;
+
 const LOST_REPLIES = "--nemesis clients-lost-replies --time-limit 5s --schedule concurrent";
 const CACHED = `model: undefined, check: () => [],
   perform: (op, node) => op.f === "put" ? correct.perform(op, node) : null`;
@@ -144,6 +147,13 @@ export const WORKLOADS = {
     withLock("holder === undefined || op.turn % 5 === 0"),
     /acquire/,
   ],
+  "leaves-a-process": ["correct", `setup: () => (${START_PROCESS}, [])`],
+  "exits-and-leaves-a-process": [
+    "correct",
+    `setup: () => (${START_PROCESS}, Deno.exit(3))`,
+    /its process exited with 3/,
+  ],
+  "unnamed-anomaly": ["correct", `check: () => ["it is wrong"]`, /^Consistency violation: it is/],
   "late-request": [
     "correct",
     // The first writes are so late that reads miss them on a busy machine too.

@@ -114,7 +114,7 @@ function summarizeCanary(campaign: Campaign): CanarySummary | undefined {
     isCaught: isPass,
     anomaly: anomalies[0]?.anomaly,
     example: run.results.anomalies?.headline ?? (run.results.valid === true ? "It held." : reason),
-    report: run.path!,
+    report: run.path ?? run.results.name,
   };
 }
 

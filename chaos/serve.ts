@@ -5,7 +5,7 @@ import "../src/require_deno.ts";
 import { parseArgs } from "node:util";
 import { type Campaign, isFinished } from "./campaign/campaign.ts";
 import { decideCampaign } from "./campaign/verdict.ts";
-import { loadCampaign } from "./campaign/folder.ts";
+import { loadCampaign, PLAN_FILE } from "./campaign/folder.ts";
 import { nemesesText } from "./options.ts";
 import type { Valid } from "./check/verdict.ts";
 import { type Content, htmlPage, markup, renderMark, renderMasthead } from "./report/html.ts";
@@ -134,9 +134,11 @@ export async function handleRequest(request: Request, root: string): Promise<Res
   if (path === "/") {
     return new Response(listPage(root), { headers: { "Content-Type": TYPES.html! } });
   }
-  // Reject path traversal and hidden files.
+  // Reject path traversal, hidden files and a campaign's plan, which may have secrets.
   const parts = path.split("/").filter((part) => part !== "");
-  if (parts.some((part) => part.startsWith(".") || /[\\\0]/.test(part))) {
+  const isPrivate = (part: string) =>
+    part.startsWith(".") || part.toLowerCase().startsWith(PLAN_FILE);
+  if (parts.some((part) => isPrivate(part) || /[\\\0]/.test(part))) {
     return new Response("No such file\n", { status: 404 });
   }
   try {

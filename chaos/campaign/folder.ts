@@ -22,7 +22,7 @@ import {
 import { overviewPage } from "./overview.ts";
 import { summarizeCampaign } from "./summary.ts";
 
-const PLAN_FILE = "campaign.json";
+export const PLAN_FILE = "campaign.json";
 export const FINDINGS_FILE = "findings.json";
 
 /** A run in `campaign.json`. Its verdict is kept there too, and overrides that of its report. */

@@ -81,7 +81,11 @@ tr.impossible td { background: color-mix(in srgb, var(--violation) 10%, transpar
 .files { display: flex; flex-wrap: wrap; gap: 4px 18px; padding: 12px 16px; border-top: 1px solid var(--line); font-size: 14px; }
 footer { color: var(--dim); overflow-wrap: anywhere; font-size: 13px; margin-top: 48px; }
 @media (max-width: 640px) { .wrap { padding: 22px 14px 48px; } th, td { padding: 7px 10px; }
-  .over { gap: 2px 10px; } .scroll td:not(.num, .nowrap, :first-child) { min-width: 16ch; } }
+  .over { gap: 2px 10px; } .scroll td:not(.num, .nowrap, :first-child) { min-width: 16ch; }
+  #account thead, #account td:nth-child(3) { display: none; } #account td:last-child { flex-basis: 100%; }
+  #account tr { display: flex; flex-wrap: wrap; gap: 0 10px; padding: 8px 12px; }
+  #account td { min-width: 0; padding: 0; border: 0; background: none; overflow-wrap: anywhere; }
+  #account .impossible { background: color-mix(in srgb, var(--violation) 10%, transparent); } }
 @media print { body { background: #fff; } .card:has(.proof:not(.loaded)) { display: none; } .card, .figure { break-inside: avoid; } .bar button, .again button { display: none; }
   * { print-color-adjust: exact; -webkit-print-color-adjust: exact; } }
 `;

@@ -31,6 +31,7 @@ Deno.test("reports are listed and served, but hidden files and files outside the
     for (const path of ["/%2e%2e/secret", "/.hidden", "/a-campaign/..%2f..%2fsecret", "/nothing"]) {
       assertEquals((await get(path)).status, 404, path);
     }
+    assertEquals((await get("/a-campaign/campaign.json")).status, 404);
     assertEquals((await get("/%zz")).status, 400);
     assertEquals((await get("/", "POST")).status, 405);
   } finally {

@@ -199,12 +199,13 @@ Deno.test({
     good(source, "restore", pipe, "--prefix", "a", "--to-prefix", "piped"),
   ]);
   // Permissions would not stop root.
-  const { writeTextFileSync } = Deno;
-  Deno.writeTextFileSync = () => {
+  const { openSync } = Deno;
+  Deno.openSync = (path, options) => {
+    if (!options?.write) return openSync(path, options);
     throw Object.assign(new Error("Read-only file system"), { code: "EROFS" });
   };
   const { err } = await good(source, "restore", file, "--prefix", "a", "--to-prefix", "mounted")
-    .finally(() => Deno.writeTextFileSync = writeTextFileSync);
+    .finally(() => Deno.openSync = openSync);
   assertMatch(err, /cannot be resumed/);
   assertEquals(valuesOf(source), { a: "1", mounted: "1", piped: "1" });
 });

@@ -56,8 +56,8 @@ export function formatPrefix(prefix: Key): string {
 export class Copies {
   /** The copies in key order. No prefix lies within another. */
   readonly all: readonly Copy[];
+  readonly memoryMaxBytes: number;
   readonly #platform: EdgePlatform;
-  readonly #memoryMaxBytes: number;
   /** The files of prefixes that are no longer configured. */
   #removedFiles: string[];
 
@@ -65,7 +65,7 @@ export class Copies {
   constructor({ prefixes, memoryMaxBytes }: EdgeConfig, platform: EdgePlatform) {
     const { clock, digest, disk, log } = platform;
     this.#platform = platform;
-    this.#memoryMaxBytes = memoryMaxBytes;
+    this.memoryMaxBytes = memoryMaxBytes;
     const nameFile = (prefix: Key) =>
       `${hexFromBytes(digest.sha256(bytesFromLatin1(prefix)).subarray(0, 16))}.copy`;
     const outermost = [...new Set(prefixes)].sort()
@@ -110,7 +110,7 @@ export class Copies {
   measureRoomBytes(copy: Copy): number {
     return this.all.filter((other) => other !== copy).reduce(
       (room, { contents, pendingBytes }) => room - Math.max(contents?.sizeBytes ?? 0, pendingBytes),
-      this.#memoryMaxBytes,
+      this.memoryMaxBytes,
     );
   }
 

@@ -5,11 +5,12 @@ import type { Revision } from "../../base/ids.ts";
 import { REDIS_KEPT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import type {
-  CollectionKinds,
-  InlineCollection,
-  InlineKinds,
-  Kind,
+import {
+  type CollectionKinds,
+  countMembers,
+  type InlineCollection,
+  type InlineKinds,
+  type Kind,
 } from "../../redis_data/codec.ts";
 import type { HeadroomMeter } from "../headroom.ts";
 import { decodeRecord } from "./accessor.ts";
@@ -22,14 +23,25 @@ interface CacheEntry {
   readonly sizeBytes: number;
 }
 
+/** The size of a cache. Each member counts with `memberBytes` beside its stored size. */
+interface Capacity {
+  readonly sizeBytesMax: number;
+  readonly memberBytes: number;
+}
+
 export class DecodedCache {
   /** Entries by key, least recently used first. */
   readonly #entries = new Map<Key, CacheEntry>();
   /** Total stored size of the cached collections. */
   #sizeBytes = 0;
   readonly #meterHeadroom: (() => HeadroomMeter) | undefined;
+  readonly #capacity: Capacity;
 
-  constructor(meterHeadroom?: () => HeadroomMeter) {
+  constructor(
+    meterHeadroom?: () => HeadroomMeter,
+    capacity: Capacity = { sizeBytesMax: REDIS_KEPT_SIZE_BYTES_MAX, memberBytes: 0 },
+  ) {
+    this.#capacity = capacity;
     this.#meterHeadroom = meterHeadroom;
   }
 
@@ -55,7 +67,8 @@ export class DecodedCache {
     const collection = this.take(record, kind) ??
       decodeRecord(record, kind, this.#meterHeadroom?.()) as InlineKinds[K];
     const { key, revision, value } = record;
-    this.keep(key, { kind, collection, revision, sizeBytes: storedLength(value) });
+    const sizeBytes = storedLength(value) + this.#capacity.memberBytes * countMembers(collection);
+    this.keep(key, { kind, collection, revision, sizeBytes });
     return collection;
   }
 
@@ -65,9 +78,9 @@ export class DecodedCache {
     this.#entries.set(key, entry);
     this.#sizeBytes += entry.sizeBytes;
     // Starting an iteration skips all deleted entries, so it must not happen on every call.
-    if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) return;
+    if (this.#sizeBytes <= this.#capacity.sizeBytesMax) return;
     for (const [oldest, entry] of this.#entries) {
-      if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) break;
+      if (this.#sizeBytes <= this.#capacity.sizeBytesMax) break;
       this.#drop(oldest, entry);
     }
   }

@@ -9,6 +9,7 @@ import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
 import type { EdgeReports } from "./report/edge_reports.ts";
 import type { ClusterEvent } from "./report/event_log.ts";
+import type { ProxySupport } from "./report/proxy_support.ts";
 import type { KnownReport } from "./report/report_collector.ts";
 import type { Readiness } from "./report/readiness.ts";
 import type { SlowRequests } from "./report/slow_requests.ts";
@@ -30,6 +31,7 @@ export interface OverviewSource {
   readonly edges: Pick<EdgeReports, "record" | "list">;
   /** Returns the newest report of each edge proxy. Queries all members. */
   fetchEdges(): Promise<EdgesView>;
+  readonly proxySupport: Pick<ProxySupport, "isComplete">;
 }
 
 /** Status of the node and its cluster. No method throws. */

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { NODE_V8_FLAGS } from "../../scripts/support/node_flags.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { HTTP2_STREAMS } from "../../src/kv_connect/routes.ts";
+import { HTTP2_STREAMS } from "../../src/kv_connect/connection_streams.ts";
 import { keepKnownV8Flags } from "../../src/local/v8_flags.ts";
 import { DenoHttpServer } from "../../src/platform/deno/mod.ts";
 

@@ -21,6 +21,13 @@ const GONE = failure(
   "this edge proxy lacks the changes after this position",
 );
 
+/** Home has these changes, but they are too many for the line, so the watch must not go there. */
+export const SKIPPED = failure(
+  "history-gone",
+  "none",
+  "this edge proxy has skipped versions of these keys, which its line could not carry in time",
+);
+
 interface PartitionHistory {
   /** Position of the newest change that is not kept. */
   floor: WatchPosition;
@@ -121,7 +128,7 @@ export class RecentChanges {
       changes.some(({ key, followsGap }, i) =>
         i >= first && followsGap && matchesFilter(filter, key)
       );
-    if (hasGap) return GONE;
+    if (hasGap) return SKIPPED;
     const events: Change[] = [];
     let sizeBytes = 0;
     for (let i = first; i < changes.length; i++) {

@@ -127,8 +127,10 @@ export class Draft {
     this.#addChanges(poll);
     for (const [partition, index] of reached) {
       contents.applied.set(partition, index);
-      // A load has no history, so no watch can start before its end.
-      if (this.isLoad) contents.lastChange.set(partition, contents.findHead(partition));
+      // A watch that has started at home during a load can continue at the proxy.
+      if (!contents.lastChange.has(partition)) {
+        contents.lastChange.set(partition, contents.findHead(partition));
+      }
       if (!partial.has(partition)) contents.confirmed.set(partition, this.since!);
     }
     const asked = continuesRound ? [...ends.keys()] : this.#partitions;

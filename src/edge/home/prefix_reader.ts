@@ -192,7 +192,7 @@ export class PrefixReader {
     const receivedAt = ages.now();
     const events = new EventParser().push(text);
     const end = events.pop();
-    if (end?.event === "error") throw decodeRejection(200, end.data);
+    if (end?.event === "error") throw decodeRejection(end.data);
     if (end?.event !== "end") throw new FollowError("unreachable", "a poll has ended early");
     checkCluster(end.id!, home);
     const { applied, partial, waitedMs, ends, droppedBytes, timeMs, otherTimesMs } = JSON.parse(

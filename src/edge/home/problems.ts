@@ -46,16 +46,10 @@ export function toFollowError(error: unknown): FollowError {
   return new FollowError("unreachable", error instanceof Error ? error.message : String(error));
 }
 
-/** Converts an error response of home, or the `error` event of a poll. */
-export function decodeRejection(status: number, text: string): FollowError {
-  let code: unknown;
-  let detail = text.slice(0, 200);
-  try {
-    ({ code, detail = detail } = JSON.parse(text));
-  } catch {
-    // A gateway has responded.
-  }
-  const message = `${code ?? `status ${status}`}: ${detail}`;
+/** Converts a problem document of home, from a response or from the `error` event of a poll. */
+export function decodeRejection(text: string): FollowError {
+  const { code, detail } = JSON.parse(text);
+  const message = `${code}: ${detail}`;
   if (code === "history-gone" || code === "invalid-cursor") return new OutrunError(message);
   if (code === "invalid-parameter") {
     return new FollowError("too-old", `the cluster is too old for an edge proxy (${message})`);

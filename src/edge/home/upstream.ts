@@ -4,6 +4,7 @@
 // requests use other connections, and so each names its cluster (`cluster_fence.ts`).
 
 import { sleep } from "../../base/sleep.ts";
+import { ASKS_FOR_PROXIES } from "../../http/cluster_fence.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { EdgeConfig, EdgePlatform } from "../config.ts";
 import type { HomeMap } from "../copy/contents.ts";
@@ -15,7 +16,13 @@ const PROBE_SILENCE_MS = 5000;
 /** Time after which the next address is tried beside those that have not responded. */
 const STAGGER_MS = 1000;
 
-/** An address whose map was checked, with its connections. `home` is an error if the address has refused the proxy's own token. */
+/** Interval at which forwarded requests make the proxy ask whether the last old member is gone. */
+const SUPPORT_CHECK_MS = 60_000;
+
+/**
+ * An address whose map was checked, with its connections. `home` is an error if the address has
+ * refused the proxy's own token.
+ */
 export interface VerifiedUpstream {
   readonly pool: UpstreamPool;
   readonly home: HomeMap | FollowError;
@@ -27,6 +34,7 @@ interface ClusterDocument extends Pick<HomeMap, "clusterId" | "routing"> {
   readonly cutOff?: true;
   readonly succeeds?: readonly string[];
   readonly edge?: object;
+  readonly supportsProxies?: boolean;
 }
 
 export class Upstream {
@@ -46,6 +54,8 @@ export class Upstream {
   /** The error of each address that has failed since home was last reached. */
   readonly #failures = new Map<string, FollowError>();
   readonly #checks = new Map<string, Promise<void>>();
+  /** What the last map has said of the members, and when it was requested. */
+  #support = { isComplete: false, askedMs: -Infinity };
 
   /** `listCopiedClusters` returns the IDs of the clusters that the copies are from. */
   constructor(
@@ -86,6 +96,20 @@ export class Upstream {
   connect(): VerifiedUpstream | Promise<VerifiedUpstream> {
     return this.#verified ??
       (this.#search ??= this.#findUpstream().finally(() => this.#search = undefined));
+  }
+
+  /**
+   * Returns whether all members echo the cluster's ID, and take a POST for a PUT or a DELETE. Until
+   * they do, asks `pool` again now and then.
+   */
+  findProxySupport(pool: UpstreamPool): boolean {
+    const { isComplete, askedMs } = this.#support;
+    const nowMs = this.#clock.monotonicMs();
+    if (!isComplete && this.home !== undefined && nowMs - askedMs >= SUPPORT_CHECK_MS) {
+      this.#support = { isComplete, askedMs: nowMs };
+      this.#readMap(pool).catch(() => {});
+    }
+    return isComplete && this.home !== undefined;
   }
 
   /** Stops using a pool for new requests. The next search starts at another address. */
@@ -142,7 +166,7 @@ export class Upstream {
   async #probe(url: string): Promise<VerifiedUpstream> {
     const pool = new UpstreamPool(url, this.#platform.httpClient, this.#clock);
     try {
-      return { pool, home: this.#accept(url, JSON.parse(await this.#get(pool, "/cluster"))) };
+      return { pool, home: await this.#readMap(pool) };
     } catch (cause) {
       const error = toFollowError(cause);
       // The callers' own tokens may still be valid.
@@ -153,8 +177,18 @@ export class Upstream {
     }
   }
 
-  #get(pool: UpstreamPool, target: string): Promise<string> {
-    const headers = this.credentials;
+  /** Returns the map of an address that the proxy may use. Rejects otherwise. */
+  async #readMap(pool: UpstreamPool): Promise<HomeMap> {
+    const accept = `application/json${ASKS_FOR_PROXIES}`;
+    const document: ClusterDocument = JSON.parse(await this.#get(pool, "/cluster", { accept }));
+    const home = this.#accept(pool.url, document);
+    const isComplete = document.supportsProxies === true;
+    this.#support = { isComplete, askedMs: this.#clock.monotonicMs() };
+    return home;
+  }
+
+  #get(pool: UpstreamPool, target: string, more: Record<string, string> = {}): Promise<string> {
+    const headers = { ...this.credentials, ...more };
     return pool.get({ target, headers, silenceMsMax: PROBE_SILENCE_MS, signal: this.#stopping });
   }
 

@@ -2,7 +2,11 @@
 // router that has forgotten a connection need not reset it.
 
 import type { Clock, HttpClient, HttpPool } from "../../platform/ports.ts";
-import { decodeRejection, SilenceError } from "./problems.ts";
+import { describeForeign, isOwnProblem } from "./node_responses.ts";
+import { decodeRejection, FollowError, SilenceError } from "./problems.ts";
+
+/** The content types of a node's responses to the proxy's own requests. */
+const OWN_TYPE = /^(?:application\/(?:problem\+)?json|text\/event-stream)/;
 
 export interface OwnRequest {
   readonly target: string;
@@ -56,6 +60,13 @@ export class UpstreamPool {
     try {
       const init = { method: "GET", headers: new Headers(headers), signal: request.signal };
       const response = await this.#send(this.#own ??= this.#client.openPool(true), target, init);
+      const type = response.headers.get("content-type");
+      const rejectForeign = () =>
+        new FollowError("unreachable", describeForeign(this.url, response));
+      if (type !== null && !OWN_TYPE.test(type)) {
+        response.body?.cancel().catch(() => {});
+        throw rejectForeign();
+      }
       onHead?.();
       hear();
       const decoder = new TextDecoder();
@@ -64,8 +75,8 @@ export class UpstreamPool {
         hear();
         text += decoder.decode(chunk, { stream: true });
       }
-      if (response.status !== 200) throw decodeRejection(response.status, text);
-      return text;
+      if (response.status === 200) return text;
+      throw isOwnProblem(text) ? decodeRejection(text) : rejectForeign();
     } catch (error) {
       throw request.signal.aborted ? request.signal.reason : error;
     } finally {

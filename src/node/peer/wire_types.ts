@@ -478,6 +478,11 @@ export interface WireControlResponse {
   assignedZone?: string;
 }
 
+/** Response to `Report` with the start count -3. An older version sends its report instead. */
+export interface WireProxySupportResponse {
+  supportsProxies: true;
+}
+
 /** Response to `Report` with the start count -2. An older version sends its report instead. */
 export interface WireEdgesResponse {
   edges: {
@@ -541,7 +546,7 @@ export interface WireResponses {
   7: WireOk;
   8: WireLeadsResponse;
   9: WireEventsResponse;
-  10: WireReportResponse | WireEdgesResponse;
+  10: WireReportResponse | WireEdgesResponse | WireProxySupportResponse;
   11: WireFirstPieceResponse;
   12: WireNextPieceResponse;
   13: WireOk;

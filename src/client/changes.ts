@@ -26,7 +26,7 @@ export interface Poll {
   readonly complete: boolean;
 }
 
-interface PollOptions extends CallOptions {
+interface PollOptions extends CallOptions, Pick<ChangesOptions, "consistency"> {
   readonly keysOnly?: boolean;
   /** Whether the poll may end at the size that its link carries in time. */
   readonly isPaged?: boolean;
@@ -42,8 +42,10 @@ export async function poll(
   caller: CallExecutor,
   selector: WatchSelector,
   after: string | undefined,
-  { keysOnly = false, isPaged = false, isBackground, timeoutMs, signal }: PollOptions = {},
+  options: PollOptions = {},
 ): Promise<Poll> {
+  const { keysOnly = false, isPaged = false, isBackground, timeoutMs, signal } = options;
+  const isStale = options.consistency === "stale";
   const keys = watchParameter(selector);
   const prefix = "prefix" in selector ? latin1OfBound(selector.prefix) : undefined;
   const partition = partitionOfPrefix(caller.routing, prefix);
@@ -58,10 +60,11 @@ export async function poll(
         ["until", "now"],
         ["after", after],
         ["keysOnly", keysOnly ? "true" : undefined],
+        ["consistency", isStale ? "stale" : undefined],
       ]),
       partition,
       forward: true,
-      kind: "read",
+      kind: isStale ? "stale" : "read",
       isBackground,
       listAccesses: listNoAccesses,
       pageType: isPaged ? "text/event-stream" : undefined,

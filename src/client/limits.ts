@@ -82,5 +82,7 @@ export const OPTION_WARNINGS_MAX = 100;
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 240;
 /** Number of calls in flight up to which all reads go to the leader, where they share a batch. */
 export const UNSPREAD_CALLS_MAX = 16;
+/** Number of own writes of single keys in a prefix that hold back only those keys offline. */
+export const WRITTEN_KEYS_MAX = 1024;
 /** Longest `Pontoon-Min-Applied` header. Reverse proxies commonly reject 8 KiB of headers. */
 export const MIN_APPLIED_LENGTH_MAX = 4096;

@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import { Buffer } from "node:buffer";
 import { rmSync, writeFileSync } from "node:fs";
 import type { KvWatch, WatchEvent } from "../../client/mod.ts";
-import type { Context, Run } from "../context.ts";
+import type { ConsistencyOptions, Context, Run } from "../context.ts";
 import { errorMessage, type EXIT, Exit, usage } from "../exit.ts";
 import { entryDocument, keyText, preferText, valueText } from "../format.ts";
-import { parseCount } from "../options.ts";
+import { consistencyOption, parseCount } from "../options.ts";
 import { NotRun, ProcessTree } from "../process_tree.ts";
 
 const VARIABLE_PREFIX = "PONTOON_WATCH_";
@@ -16,7 +16,7 @@ const VARIABLE_SIZE_BYTES = 64 * 1024;
 
 type Change = Exclude<WatchEvent, { type: "progress" }>;
 
-interface WatchCommandOptions {
+interface WatchCommandOptions extends Pick<ConsistencyOptions, "consistency"> {
   readonly prefix?: string;
   readonly after?: string;
   readonly limit?: number;
@@ -35,6 +35,7 @@ export function addWatchCommand(program: Command, run: Run): void {
     .option("--prefix <prefix>", "watch keys with this prefix; an empty prefix matches all keys")
     .option("--after <cursor>", "resume after this cursor without missing a change")
     .option("--limit <n>", "exit after n events", parseCount)
+    .addOption(consistencyOption())
     .addHelpText(
       "after",
       `
@@ -66,7 +67,7 @@ async function watch(
   context: Context,
   name: string | undefined,
   command: readonly string[],
-  { prefix, after, limit = Infinity }: WatchCommandOptions,
+  { prefix, after, consistency, limit = Infinity }: WatchCommandOptions,
 ): Promise<void> {
   const selector = name !== undefined
     ? { key: context.key(name) }
@@ -74,6 +75,7 @@ async function watch(
   const kv = await context.kv();
   const events: KvWatch<unknown> = kv.watch(selector, {
     after,
+    consistency,
     json: "text",
     progress: true,
     signal: context.interrupted,

@@ -11,8 +11,9 @@
 
 import { CACHE_SIZE_BYTES_MAX_DEFAULT } from "../limits.ts";
 import type { KeyRange } from "../../base/key_ranges.ts";
-import { isSingleKey } from "../calls/key_access.ts";
+import { isSingleKey, toKeyRange, toSelectedRange } from "../calls/key_access.ts";
 import type { PrefixIndexes } from "../calls/seen_indexes.ts";
+import { isFromElsewhere } from "../calls/retry_policy.ts";
 import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
@@ -51,6 +52,8 @@ const POLL_TIMEOUT_MS = 10_000;
 const LOAD_RETRY_MS = 250;
 /** Maximum time for which a read waits for the refresh that it has started. */
 const REFRESH_WAIT_MS_MAX = 1000;
+/** The time of a stale poll, whose source may be of any age. */
+const UNKNOWN_TIME: Timestamp = { monotonicMs: -Infinity, wallMs: -Infinity };
 
 export interface CacheDeps {
   readonly ages: AgeClock;
@@ -75,12 +78,18 @@ function isHistoryGone(error: unknown): boolean {
   return error instanceof PontoonError && error.code === "history-gone";
 }
 
+/** Returns whether the cluster has rejected a request for good. A gateway's rejection may pass. */
+function isPermanent(error: unknown): error is PontoonError {
+  return error instanceof PontoonError && !error.retryable && !isFromElsewhere(error);
+}
+
 export class PrefixCache implements KvCache {
   readonly #deps: CacheDeps;
   readonly #prefix: string;
   readonly #intervalMs: number;
   readonly #sizeBytesMax: number;
   readonly #keepsReads: boolean;
+  readonly #consistency: CacheOptions["consistency"];
   /**
    * Aborts the polling loop. Undefined where a loop would end with its request (see
    * `request_scope.ts`): reads then start the refreshes.
@@ -110,6 +119,7 @@ export class PrefixCache implements KvCache {
     this.#intervalMs = intervalMs;
     this.#sizeBytesMax = maxBytes;
     this.#keepsReads = options.keep === "read";
+    this.#consistency = options.consistency;
     this.#onEnd = onEnd;
     this.#required = deps.caller.seen.track(this.#prefix, (range) => this.#listHeld(range));
   }
@@ -181,7 +191,9 @@ export class PrefixCache implements KvCache {
     const latin1 = latin1OfKey(key);
     if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
     const partition = this.#deps.caller.routing.partitionOf(latin1);
-    if (!this.#isFresh(partition, options, connectivity)) return undefined;
+    if (!this.#isFresh(partition, () => toKeyRange(latin1), options, connectivity)) {
+      return undefined;
+    }
     const cached = this.#contents.held.get(latin1);
     if (cached === undefined) {
       return this.#keepsReads ? undefined : { key, value: null, revision: 0 };
@@ -215,7 +227,10 @@ export class PrefixCache implements KvCache {
     // Use the routing table, as `known` lacks partitions that have had no leader since the cache
     // was loaded.
     const partitions = only === undefined ? this.#deps.caller.routing.partitions : [only];
-    if (!partitions.every((id) => this.#isFresh(id, options, connectivity))) return undefined;
+    const range = () => toSelectedRange(selector);
+    if (!partitions.every((id) => this.#isFresh(id, range, options, connectivity))) {
+      return undefined;
+    }
     const until = end === undefined ? undefined : latin1OfBound(end);
     const keys = this.#contents.keysWithin(within, latin1OfBound(start), until);
     const { limit = Infinity, reverse = false, keysOnly = false } = options;
@@ -256,6 +271,7 @@ export class PrefixCache implements KvCache {
 
   #isFresh(
     partition: number,
+    range: () => KeyRange,
     { maxStalenessMs }: ReadOptions,
     connectivity: Connectivity,
   ): boolean {
@@ -265,7 +281,7 @@ export class PrefixCache implements KvCache {
     const seen = this.#deps.caller.appliedAt(partition);
     const required = connectivity === "online"
       ? seen
-      : Math.min(seen, this.#required.at(partition));
+      : Math.min(seen, this.#required.findOffline(partition, range()));
     if (known.appliedIndex < required) return false;
     return maxStalenessMs === undefined || this.#deps.ages.since(known.since) <= maxStalenessMs;
   }
@@ -344,6 +360,7 @@ export class PrefixCache implements KvCache {
     const since = this.#deps.ages.now();
     const selector = { prefix: keyOfLatin1(this.#prefix) };
     const options = {
+      consistency: this.#consistency,
       keysOnly: this.#keepsReads,
       isPaged: true,
       isBackground: true,
@@ -358,8 +375,9 @@ export class PrefixCache implements KvCache {
     for (const event of events) this.#apply(contents, event, since);
     this.#checkSize(contents);
     contents.cursor = cursor;
+    const completeAt = this.#consistency === "stale" ? UNKNOWN_TIME : since;
     for (const [partition, appliedIndex] of Object.entries(applied)) {
-      contents.known.set(Number(partition), { appliedIndex, since });
+      contents.known.set(Number(partition), { appliedIndex, since: completeAt });
     }
     // The index must cover every delivered change (invariant: cache-fill-order).
     for (const [partition, appliedIndex] of Object.entries(partial)) {
@@ -419,7 +437,7 @@ export class PrefixCache implements KvCache {
       );
       if (isGone) {
         if (await this.#reload(signal)) this.#recordSuccess();
-      } else if (error instanceof PontoonError && !error.retryable) this.#end(error);
+      } else if (isPermanent(error)) this.#end(error);
       if (this.#failures === FAILURES_BEFORE_WARNING && !this.#isOver) this.#warnOfFailures(error);
     }
   }
@@ -452,8 +470,7 @@ export class PrefixCache implements KvCache {
       return true;
     } catch (error) {
       // A burst of writes can outrun the scan too. The next refresh then tries again.
-      const isPermanent = error instanceof PontoonError && !error.retryable;
-      if (isPermanent && !isHistoryGone(error)) this.#end(error);
+      if (isPermanent(error) && !isHistoryGone(error)) this.#end(error);
       return false;
     }
   }

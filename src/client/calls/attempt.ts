@@ -33,6 +33,12 @@ function explainTimeout({ receivedBytes }: Progress): AttemptTimeout {
   return new AttemptTimeout(`the attempt timed out after ${receivedBytes} bytes of the response`);
 }
 
+/** Returns whether a successful response is a page, which the SDK never requests. */
+function isSignInPage({ ok, headers }: Response): boolean {
+  return ok && headers.get("content-type")?.startsWith("text/html") === true &&
+    !headers.has("pontoon-partition");
+}
+
 /** Response to a call that was sent as a separate HTTP request. */
 export class HttpResponse implements CallResponse {
   readonly status: number;
@@ -100,6 +106,10 @@ export async function attempt(
   if (signal?.aborted) check();
   try {
     const response = await fetcher(url, { method, headers, body, signal: controller.signal });
+    if (isSignInPage(response)) {
+      response.body?.cancel().catch(() => {});
+      throw new Error("a web page came instead, such as a sign-in page: is it a Pontoon node?");
+    }
     return await HttpResponse.of(response, progress);
   } catch (error) {
     // Runtimes differ in what an aborted `fetch` throws, so throw the signal's reason instead.

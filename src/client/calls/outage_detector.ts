@@ -3,13 +3,15 @@
 // A check starts when a cached read goes to the cluster, or an attempt is lost. If nothing arrives
 // in time, the check probes every node, because one failed node is no outage. If nothing arrives
 // after that either, the cluster is down. The checks then repeat, and any response ends the outage.
-// An error of a gateway is not a response of the cluster.
+// An error of a gateway is not a response of the cluster, and neither is what an edge proxy sends by
+// itself.
 
 import { attempt } from "./attempt.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
 import { findFrameworkAbort } from "./framework_abort.ts";
 import type { NodePool } from "./node_pool.ts";
 import type { PooledNode } from "./pooled_node.ts";
+import { isFromElsewhere } from "./retry_policy.ts";
 import { isRequestScoped, TurnSharing } from "./request_scope.ts";
 
 /** Time beyond a round trip after which a check sends its probes. */
@@ -17,6 +19,8 @@ const OVERDUE_MS = 200;
 /** Time in which a probe must be answered, beyond the round trips of a new connection. */
 const PROBE_MS = 450;
 const CONNECTION_ROUND_TRIPS = 4;
+/** Round trip that is assumed for the line of an edge proxy, which the client does not measure. */
+const LINE_ROUND_TRIP_MS = 300;
 
 interface OutageDetectorDeps {
   readonly deadlines: DeadlineTimer;
@@ -65,12 +69,20 @@ export class OutageDetector {
 
   /**
    * Settles as `asked` does, unless the cluster is found to be down first and `fallBack` then has a
-   * result.
+   * result. An error that is not the cluster's waits for that verdict.
    */
   race<A, B>(asked: Promise<A>, fallBack: () => B | undefined): Promise<A | B> {
     return new Promise((resolve, reject) => {
       let isSettled = false;
-      asked.then(resolve, reject).finally(() => isSettled = true);
+      const fail = async (error: unknown) => {
+        if (isFromElsewhere(error)) await this.#joinCheck();
+        const result = isFromElsewhere(error) && this.isDown ? fallBack() : undefined;
+        if (result === undefined) throw error;
+        return result;
+      };
+      asked.then(resolve, (error) => fail(error).then(resolve, reject)).finally(() =>
+        isSettled = true
+      );
       const awaitOutage = async () => {
         while (!isSettled && !this.#isClosed) {
           await this.#joinCheck();
@@ -103,7 +115,9 @@ export class OutageDetector {
     const countBefore = this.#responseCount;
     const isQuiet = () => this.#responseCount === countBefore && !this.#isClosed;
     const nodes = pool.listTrusted();
-    const distancesMs = nodes.map(({ latency }) => latency.closestMs).filter(Number.isFinite);
+    const distancesMs = nodes.map(({ latency, isEdgeProxy }) =>
+      latency.closestMs + (isEdgeProxy ? LINE_ROUND_TRIP_MS : 0)
+    ).filter(Number.isFinite);
     const roundTripMs = Math.max(0, ...distancesMs);
     const overdueMs = OVERDUE_MS + roundTripMs;
     await deadlines.sleep(overdueMs, signal);
@@ -120,13 +134,18 @@ export class OutageDetector {
   }
 
   /** Asks a node for a sign of life. Returns false if a framework has withheld the request. */
-  async #probe({ url }: PooledNode, deadlineMs: number): Promise<boolean> {
+  async #probe({ url, isEdgeProxy }: PooledNode, deadlineMs: number): Promise<boolean> {
     const { deadlines, fetch } = this.#deps;
     const limits = { deadlineMs, hardDeadlineMs: deadlineMs, stallMs: 0 };
-    const init = { method: "GET", headers: {}, body: undefined, signal: this.#stop?.signal };
+    // A proxy serves the health routes itself, and forwards this one.
+    const [method, target] = isEdgeProxy ? ["HEAD", "/"] : ["GET", "/health/live"];
+    const init = { method, headers: {}, body: undefined, signal: this.#stop?.signal };
     try {
-      const response = await attempt(fetch, deadlines, `${url}/health/live`, { ...init, limits });
-      if ((response.document as { live?: boolean }).live) this.noteResponse();
+      const response = await attempt(fetch, deadlines, url + target, { ...init, limits });
+      const isAlive = isEdgeProxy
+        ? response.status < 500
+        : (response.document as { live?: boolean }).live;
+      if (isAlive) this.noteResponse();
       return true;
     } catch (error) {
       return findFrameworkAbort(error) === undefined;

@@ -22,6 +22,8 @@ export class PooledNode {
   zone: string | undefined;
   /** Whether the node is a read replica in the current map. */
   isReader = false;
+  /** Whether the node's last map was that of an edge proxy. */
+  isEdgeProxy = false;
   /** Cluster ID in the node's last map. Undefined if it was never queried or the query failed. */
   clusterId: string | undefined;
 
@@ -61,7 +63,12 @@ export class PooledNode {
   }
 
   /** Records the node's response to `GET /cluster`, which indicates whether it is cut off. */
-  onView({ cutOff }: { readonly cutOff?: boolean }, durationMs: number, nowMs: number): void {
+  onView(
+    { cutOff, edge }: { readonly cutOff?: boolean; readonly edge?: object },
+    durationMs: number,
+    nowMs: number,
+  ): void {
+    this.isEdgeProxy = edge !== undefined;
     this.onProbe(durationMs, nowMs);
     if (cutOff) this.health.suspect("cut-off", nowMs);
     else this.health.clearSuspicion();

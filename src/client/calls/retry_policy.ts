@@ -2,6 +2,7 @@
 // (invariants: 503-means-not-applied, outcome-per-call). The error codes are listed in
 // `docs/reference/errors.md`.
 
+import { isLineError } from "./edge_line.ts";
 import { PontoonError } from "../error.ts";
 
 /** A response whose body has been read. */
@@ -60,6 +61,15 @@ const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
 function isGatewayError({ status, problem }: PontoonError): boolean {
   return problem?.outcome === undefined &&
     (status >= 502 && status <= 504 || status >= 520 && status <= 530);
+}
+
+/**
+ * Returns whether an error is a response that the cluster has not sent: that of a gateway, whatever
+ * its status, or that of an edge proxy whose line has failed.
+ */
+export function isFromElsewhere(error: unknown): boolean {
+  const problem = error instanceof PontoonError ? error.problem : undefined;
+  return problem !== undefined && problem.outcome === undefined || isLineError(error);
 }
 
 /**

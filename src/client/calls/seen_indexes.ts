@@ -3,9 +3,11 @@
 // A stale read normally requires the highest index that the client has seen in its partition, by
 // any call. A copy of one prefix lags that index after every write of another key. So the client
 // also keeps indexes by prefix, which only a change in the prefix raises. Two kinds of copy use
-// them: an edge proxy always, and a cache during an outage (`docs/internals/sdk.md`).
+// them: an edge proxy always, and a cache during an outage (`docs/internals/sdk.md`). Offline,
+// the client's own write of one key bounds only the reads that cover that key.
 
 import { containsKey, type KeyRange } from "../../base/key_ranges.ts";
+import { WRITTEN_KEYS_MAX } from "../limits.ts";
 import { intersect, isSingleKey, type KeyAccess, toPrefixRange } from "./key_access.ts";
 import type { PooledNode } from "./pooled_node.ts";
 import { type Routing, UNKNOWN_PARTITION } from "./routing.ts";
@@ -25,7 +27,12 @@ export class PrefixIndexes {
   readonly range: KeyRange;
   readonly #routing: Routing;
   readonly #listCopiedKeys: ListCopiedKeys | undefined;
+  /** The indexes of all changes but those in `#written`. */
   readonly #required: Map<number, number>;
+  /** The client's latest writes of single keys, oldest first. */
+  readonly #written = new Map<string, { readonly partition: number; readonly index: number }>();
+  /** The highest indexes of those writes. */
+  readonly #writtenIndexes = new Map<number, number>();
   /** Indexes of the reads that found no key absent which the copy had at that time. */
   readonly #agreed = new Map<number, number>();
 
@@ -42,7 +49,34 @@ export class PrefixIndexes {
   }
 
   at(partition: number): number {
-    return this.#required.get(partition) ?? 0;
+    return Math.max(this.#required.get(partition) ?? 0, this.#writtenIndexes.get(partition) ?? 0);
+  }
+
+  /** Works like `at`, but leaves out the client's writes of single keys outside `range`. */
+  findOffline(partition: number, range: KeyRange): number {
+    const required = this.#required.get(partition) ?? 0;
+    if (required === this.at(partition)) return required;
+    if (isSingleKey(range)) return Math.max(required, this.#written.get(range.start)?.index ?? 0);
+    let highest = required;
+    for (const [key, write] of this.#written) {
+      if (write.partition !== partition || !containsKey(range, key)) continue;
+      highest = Math.max(highest, write.index);
+    }
+    return highest;
+  }
+
+  /** Records a write that has changed only `key`. */
+  noteWrite(key: string, applied: AppliedIndexes): void {
+    if (!containsKey(this.range, key)) return;
+    const partition = this.#routing.partitionOf(key);
+    const index = Math.max(applied[partition] ?? 0, this.#written.get(key)?.index ?? 0);
+    this.#written.delete(key);
+    this.#written.set(key, { partition, index });
+    raise(this.#writtenIndexes, partition, index);
+    if (this.#written.size <= WRITTEN_KEYS_MAX) return;
+    const [[oldestKey, oldest]] = this.#written;
+    this.#written.delete(oldestKey);
+    raise(this.#required, oldest.partition, oldest.index);
   }
 
   /** Records an access of a call that saw the partitions at the indexes `applied`. */
@@ -60,7 +94,9 @@ export class PrefixIndexes {
     const { found } = access;
     if (found === undefined) return raiseAll(this.#required);
     for (const [key, revision] of found) {
-      if (containsKey(range, key)) raise(this.#required, routing.partitionOf(key), revision);
+      // Reading an own write back tells the client nothing new.
+      if (!containsKey(range, key) || revision === this.#written.get(key)?.index) continue;
+      raise(this.#required, routing.partitionOf(key), revision);
     }
     if (isKey && found.has(access.start)) return;
     // An absent key has no revision, so its deletion may be as late as the read.
@@ -103,14 +139,23 @@ export class SeenIndexes {
   }
 
   /** Returns the lowest index at which `node` may serve a stale read of `range`, or 0. */
-  findMinApplied(partition: number, node: PooledNode, range: () => KeyRange): number {
+  findMinApplied(
+    partition: number,
+    node: PooledNode,
+    range: () => KeyRange,
+    isOffline = false,
+  ): number {
     const seen = this.at(partition);
     const prefixes = this.#prefixesByProxy.get(node.url);
     if (prefixes === undefined) return seen;
     const { start, end } = range();
     const indexes = prefixes.map((prefix) => this.#ofProxies.get(prefix)!)
       .find(({ range }) => range.start <= start && end <= range.end);
-    return Math.min(seen, indexes?.at(partition) ?? seen);
+    if (indexes === undefined) return seen;
+    const required = isOffline
+      ? indexes.findOffline(partition, { start, end })
+      : indexes.at(partition);
+    return Math.min(seen, required);
   }
 
   /** Whether any prefix is tracked. Otherwise calls need not describe their accesses. */
@@ -123,10 +168,17 @@ export class SeenIndexes {
     if (partition !== UNKNOWN_PARTITION) raise(this.#byPartition, partition, index);
   }
 
-  /** Records the accesses of a call that saw the partitions at the indexes `applied`. */
-  noteAccesses(accesses: readonly KeyAccess[], applied: AppliedIndexes): void {
+  /**
+   * Records the accesses of a call that saw the partitions at the indexes `applied`. `isKeyWrite`
+   * says that the call is a write of one key, and no transaction.
+   */
+  noteAccesses(accesses: readonly KeyAccess[], applied: AppliedIndexes, isKeyWrite = false): void {
     for (const indexes of this.#tracked) {
-      for (const access of accesses) indexes.note(access, applied);
+      for (const access of accesses) {
+        if (isKeyWrite && access.found === undefined && isSingleKey(access)) {
+          indexes.noteWrite(access.start, applied);
+        } else indexes.note(access, applied);
+      }
     }
   }
 

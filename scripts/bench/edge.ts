@@ -22,19 +22,21 @@ const USAGE = `usage: deno task bench edge [PART...] [--seconds 60] [--proxies 2
   idle     traffic of an idle site
   crowd    the nodes' CPU time for --proxies sites, idle and per change
   change   time until a lone change is readable
+  hot      the same beside a key that changes faster than a line of 1 Mbit/s carries it
   gets     CPU time of a stale get, at the proxy and at a node
   load     time to load --mib at 2 Mbit/s, with a reset each minute
   memory   resident memory with --mib of values of 1 KiB
 
-With --against, an SDK cache of that checkout is measured too, except in gets and memory.`;
+With --against, an SDK cache of that checkout is measured too, except in hot, gets and memory.`;
 const ROUND_TRIP_MS = 40;
 const NARROW_BYTES_PER_SECOND = 250_000;
+const HOT_BYTES_PER_SECOND = 125_000;
 const RESET_INTERVAL_MS = 60_000;
 const MONTH_SECONDS = 30 * 86_400;
 const WAIT_MS_MAX = 900_000;
 const MIB = 2 ** 20;
 
-const PARTS = { idle, crowd, change, gets, load, memory };
+const PARTS = { idle, crowd, change, hot, gets, load, memory };
 const DEFAULTS = { seconds: 60, proxies: 200, mib: 30, against: "" } as const;
 const flags = partsAndFlags(USAGE, Object.keys(PARTS), DEFAULTS);
 const rows: { figure: string; target: string; proxy?: string; cache?: string }[] = [];
@@ -231,23 +233,47 @@ async function crowd(kind: Kind): Promise<void> {
   record(kind, "CPU ms per change and site", (among.changeMs - without.changeMs) / proxies, "< 1");
 }
 
+/** Changes a key twenty times, and returns the times until the site has served each change. */
+async function timeChanges(site: Site, key: string): Promise<number[]> {
+  const times: number[] = [];
+  for (let i = 0; i < 20; i++) {
+    // The pauses differ, so that the changes fall on all phases of the polls.
+    await sleep(1500 + 50 * i);
+    await put(key, `${i}`);
+    times.push(
+      await timeMs(async () => {
+        while (await site.read(key) !== `${i}`) await sleep(1);
+      }),
+    );
+  }
+  return times;
+}
+
 async function change(kind: Kind): Promise<void> {
   await put("change/a", "");
   await using site = await kind.start("change/");
   await site.load();
-  const times: number[] = [];
-  for (let i = 0; i < 20; i++) {
-    // The pauses differ, so that the changes fall on all phases of a cache's polls.
-    await sleep(1500 + 50 * i);
-    await put("change/a", `${i}`);
-    times.push(
-      await timeMs(async () => {
-        while (await site.read("change/a") !== `${i}`) await sleep(1);
-      }),
-    );
-  }
+  const times = await timeChanges(site, "change/a");
   record(kind, "a lone change, median ms", median(times), `< ${ROUND_TRIP_MS + 100}`);
   record(kind, "a lone change, longest ms", Math.max(...times));
+}
+
+/** Rewrites a value of 50 kB five times a second, which is twice what the line carries. */
+async function hot(kind: Kind): Promise<void> {
+  if (kind !== PROXY) return;
+  await put("hot/price", "");
+  await using site = await kind.start("hot/", HOT_BYTES_PER_SECOND);
+  await site.load();
+  let isOver = false;
+  const writing = (async () => {
+    while (!isOver) {
+      await Promise.all([put("hot/status", randomBytes(37_500).toString("base64")), sleep(200)]);
+    }
+  })();
+  const times = await timeChanges(site, "hot/price").finally(() => isOver = true);
+  await writing;
+  record(kind, "a change beside a hot key on 1 Mbit/s, median ms", median(times));
+  record(kind, "a change beside a hot key on 1 Mbit/s, longest ms", Math.max(...times), "< 3000");
 }
 
 async function gets(kind: Kind): Promise<void> {

@@ -203,6 +203,58 @@ shopTest("a wrong clock expires no key while the proxy follows", {}, async (shop
   assertEquals((await shop.stale("prices/a")).status, 200);
 });
 
+for (const moment of ["while it follows", "while it is off", "during its load"]) {
+  for (const errorMs of [-36_000_000, 36_000_000]) {
+    shopTest(`TTLs are right once a clock ${errorMs} ms ahead is set ${moment}`, {
+      partitions: 2,
+      bytesPerSecond: MEGABIT,
+    }, async (shop) => {
+      for (let i = 0; i < 20; i++) await shop.put(`prices/${i}?ttl=3600`, KIB.repeat(20));
+      shop.edge.jumpWall(errorMs);
+      shop.edge.start();
+      await (moment === "during its load" ? sleep(1500) : shop.open());
+      if (moment === "while it is off") shop.edge.powerCut();
+      shop.edge.jumpWall(0);
+      await shop.open();
+      await sleep(21_000);
+      shop.setCut(true);
+      await shop.restart();
+      const { keys } = (await shop.atShop("/keys?prefix=prices/&consistency=stale")).json;
+      assertEquals(keys.map(({ ttlMs }) => Math.round(ttlMs / 60_000)), Array(20).fill(60));
+      shop.edge.jumpWall(3_600_000);
+      assertEquals(await countKeys(shop), 0);
+    });
+  }
+}
+
+shopTest("a prefix with a hash tag loads, follows, and serves offline", {
+  config: { prefixes: ["{shop}/"] },
+}, async (shop) => {
+  await shop.put("{shop}/a", "1");
+  await shop.open();
+  await shop.put("{shop}/b", "2");
+  await shop.awaitValue("{shop}/b", "2");
+  shop.setCut(true);
+  await shop.restart();
+  for (const range of ["prefix={shop}/", "start={shop}/a&end={shop}/z"]) {
+    assertEquals((await shop.atShop(`/keys?${range}&consistency=stale`)).json.keys.length, 2);
+  }
+});
+
+shopTest("a watch that began at home during a load continues offline", {
+  bytesPerSecond: MEGABIT,
+}, async (shop) => {
+  await shop.fill("prices/", 20, KIB.repeat(20));
+  shop.edge.start();
+  await sleep(1000);
+  const poll = "/watch?prefix=prices/&consistency=stale&until=now";
+  const [, cursor] = /id: (.*)/.exec((await shop.atShop(poll)).text)!;
+  await shop.fill("other/", 20, "x");
+  await shop.open();
+  shop.setCut(true);
+  assertEquals((await shop.atShop(`${poll}&after=${cursor}`)).status, 200);
+});
+
 shopTest(
   "another cluster never replaces the copy, until its nodes say that they succeed home",
   {},
@@ -311,6 +363,23 @@ shopTest("a copy that outgrows its memory serves on, spares the line, and follow
   await shop.atHome("/keys?prefix=prices/big/", { method: "DELETE" });
   await shop.awaitValue("prices/a", "new", 40_000);
   assertEquals([(await shop.health()).following, await countKeys(shop)], [true, 1]);
+});
+
+shopTest("a full proxy loads again only if its prefix may have become small enough", {
+  config: { memoryMaxBytes: 200_000 },
+}, async (shop) => {
+  await shop.put("prices/big", KIB.repeat(300));
+  shop.edge.start();
+  await shop.awaitProblem("memory-full");
+  let pageCount = 0;
+  shop.edge.intercept = ({ pathname }) => void (pathname === "/keys" && pageCount++);
+  for (let i = 0; i < 20; i++) {
+    await shop.put(`prices/${i}?ttl=7`, "x");
+    await sleep(5000);
+  }
+  assertEquals([pageCount, (await shop.health()).problem], [0, "memory-full"]);
+  await shop.put("prices/big", "small");
+  await shop.open(40_000);
 });
 
 shopTest("damage is logged, and leaves an earlier state or a new load", {}, async (shop) => {

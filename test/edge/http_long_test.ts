@@ -115,7 +115,7 @@ shopTest("only the API's headers go home, and no response names a node", {
   }
   assertEquals(
     [...forwarded[0].headers.keys()],
-    ["accept-encoding", "if-none-match", "pontoon-cluster"],
+    ["accept-encoding", "if-none-match", "pontoon-cluster", "sec-pontoon-method"],
   );
   // Home must still see the headers that it rejects.
   assertEquals(
@@ -180,7 +180,7 @@ shopTest(
       [504, "unknown", 1],
     );
     shop.edge.intercept = (_, { method }) =>
-      method === "PUT" ? new Response("<h1>503</h1>", { status: 503 }) : undefined;
+      method === "POST" ? new Response("<h1>503</h1>", { status: 503 }) : undefined;
     assertEquals((await shop.atShop("/key/a", PUT)).json.outcome, "unknown");
     shop.edge.intercept = () => {};
     await sleep(2000);
@@ -391,7 +391,9 @@ shopTest("Deno KV gets a 5xx, which it retries, only if nothing was applied", {}
   };
   assertEquals(await answerWith("upstream reset", { status: 503 }), [409, 503]);
   const headers = { "x-content-type-options": "nosniff" };
-  assertEquals(await answerWith("Not applied: no leader", { status: 503, headers }), [503, 503]);
+  assertEquals(await answerWith("upstream reset", { status: 503, headers }), [409, 503]);
+  const echo = { "pontoon-cluster": "any" };
+  assertEquals(await answerWith("Not applied", { status: 503, headers: echo }), [503, 503]);
 });
 
 shopTest(

@@ -1,6 +1,8 @@
 // Tests of an edge proxy's read-only Redis port, against the replies of a node.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { REDIS_STALLED_MS_MAX } from "../../src/base/limits.ts";
+import { Incarnation } from "../sim/world/clock.ts";
 import { resetTokens, setToken, simPolicy } from "../sim/world/tokens.ts";
 import { shopTest, sleep } from "./shop.ts";
 
@@ -125,3 +127,23 @@ shopTest("a local token's prefixes apply, until it is removed", {
   setToken("till", undefined);
   assertEquals(await firstWords("EXEC; GET p:a"), "NOAUTH NOAUTH");
 });
+
+shopTest(
+  "a client that reads no replies is disconnected, and delays no other",
+  OPTIONS,
+  async (shop) => {
+    await shop.put("p:image", "x".repeat(1_000_000));
+    await shop.open();
+    const stalled = await shop.network.forNode(new Incarnation(shop.scheduler, "shop"))
+      .dial("shop:90", 5000);
+    await stalled.write(new TextEncoder().encode("GET p:image\r\n".repeat(60)));
+    const till = await shop.dial("shop");
+    await sleep(REDIS_STALLED_MS_MAX + 2000);
+    assertEquals((await till("GET", "p:image")).length, 1_000_000);
+    let readBytes = 0;
+    const buffer = new Uint8Array(1 << 20);
+    for (let count; (count = await stalled.read(buffer).catch(() => null)) !== null;) {
+      assert((readBytes += count) < 60_000_000, "the client has got all replies");
+    }
+  },
+);

@@ -46,6 +46,8 @@ export class Draft {
   /** Partitions that can have keys of the prefix. */
   readonly #partitions: readonly PartitionId[];
   #heldBytes = 0;
+  /** Whether the last poll has completed a round. */
+  #hasEndedRound = false;
   /** Keys whose next changes follow a dropped one. */
   readonly #dropped = new Set<Key>();
   /** Collections that have lost their value, and are not known to be too large. */
@@ -85,7 +87,7 @@ export class Draft {
   get #isSettled(): boolean {
     if (this.ends !== undefined || this.scan !== undefined) return false;
     if (this.isLoad && this.contents.confirmed.size < this.#partitions.length) return false;
-    return !this.isBehind || this.#heldBytes >= HELD_BYTES_MAX;
+    return !this.isBehind || this.#hasEndedRound || this.#heldBytes >= HELD_BYTES_MAX;
   }
 
   /**
@@ -139,6 +141,7 @@ export class Draft {
     const open = [...ends ?? latest?.ends ?? []]
       .filter(([partition, end]) => contents.applied.get(partition)! < end);
     this.ends = open.length === 0 ? undefined : new Map(open);
+    this.#hasEndedRound = ends !== undefined && open.length === 0;
     this.isBehind = partial.size > 0 || open.length > 0;
     this.#pollsSinceCheck++;
   }

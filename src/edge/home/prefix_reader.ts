@@ -151,6 +151,7 @@ export class PrefixReader {
       signal,
     });
     const fields = fieldSlices(text);
+    if (!fields.has("watchCursor")) throw new FollowError("unreachable", "no node has sent a page");
     const parseField = (name: string) =>
       JSON.parse(text.slice(fields.get(name)?.start, fields.get(name)?.end));
     checkCluster(parseField("watchCursor"), home);

@@ -29,6 +29,12 @@ interface EdgeProcess {
   running?: RunningEdge;
 }
 
+/** Something between the proxy and home. `send` passes the request on, each time that it is called. */
+export type Gateway = (
+  send: () => Promise<Response>,
+  request: { readonly url: URL; readonly method: string; readonly headers: Headers },
+) => Promise<Response>;
+
 export type EdgeHost =
   & Pick<SimHost, "scheduler" | "network" | "random" | "trace" | "syncDelayMsMean">
   & {
@@ -49,6 +55,7 @@ export class SimEdge {
   /** Callback for each request to home. A response that it returns takes the place of home's. */
   intercept: (url: URL, request: { method: string; headers: Headers }) => Response | void =
     () => {};
+  gateway: Gateway | undefined;
   readonly #host: EdgeHost;
   readonly #fetch: typeof fetch;
   /** The requests to home whose responses have not ended. */
@@ -203,7 +210,8 @@ export class SimEdge {
         const end = () => void this.#requests.delete(request);
         init.signal.addEventListener("abort", end);
         try {
-          const response = await this.#fetch(url, init);
+          const send = () => this.#fetch(url, init);
+          const response = await (this.gateway?.(send, { url, method, headers }) ?? send());
           if (response.body === null) return (end(), response);
           return new Response(
             response.body.pipeThrough(new TransformStream({ flush: end })),

@@ -8,6 +8,7 @@
 //   `Pontoon-Min-Applied`.
 // - A key with a TTL is missing only if it is overdue at home, or overdue at the proxy in an
 //   outage.
+// - A copy that reports no problem lacks no write for long.
 
 import { latin1FromBytes, utf8Bytes } from "../../../../src/base/bytes.ts";
 import {
@@ -23,6 +24,8 @@ import type { Reply, Stage } from "./stage.ts";
 export const DRIFT = 0.005;
 /** Time by which home's and the proxy's deadlines of a key may precede the ledger's. */
 const DEADLINE_SLACK_MS = 2000;
+/** Time in which a proxy has a write or reports a problem. A silent line takes 35 s to notice. */
+const LAG_MS_MAX = 45_000;
 
 /** Returns the bytes of a record's value. */
 function decodeValue(source: string): string {
@@ -42,6 +45,8 @@ export interface ReadContext {
    * Time by which the proxy's clock may have run ahead. It is 0 unless the proxy reports an outage.
    */
   readonly aheadMs: number;
+  /** Whether the proxy says that it follows. */
+  readonly isFollowing: boolean;
 }
 
 export class EdgeChecks {
@@ -60,7 +65,7 @@ export class EdgeChecks {
       { start, end },
     ) => text.slice(start, end));
     const found = new Map<string, string>(sources.map((source, i) => [json.keys[i].key, source]));
-    for (const partition of home.partitions) {
+    for (const partition of this.#listPartitions(prefix)) {
       const index = json.applied[partition];
       const name = `${prefix} in partition ${partition}`;
       if (index < (this.#shown.get(name) ?? 0)) {
@@ -78,6 +83,25 @@ export class EdgeChecks {
         this.#checkRecord(key, index, found.get(key), context);
       }
     }
+  }
+
+  /** Checks that a scan of a copy that reports no problem lacks no old write. */
+  checkLag(prefix: string, { json }: Reply, { startedMs }: ReadContext): void {
+    for (const partition of this.#listPartitions(prefix)) {
+      const missed = this.#stage.home.ledger.versions(partition).find(({ revision, items }) =>
+        revision > json.applied[partition] &&
+        items.entries().some(([key, item]) => key.startsWith(prefix) && item.revision === revision)
+      );
+      const lagMs = SIMULATION_EPOCH_MS + startedMs - (missed?.atMs ?? Infinity);
+      if (lagMs <= LAG_MS_MAX) continue;
+      const message = `${prefix} lacks a write of ${lagMs} ms ago in partition ${partition}`;
+      this.#stage.fail("a proxy catches up, or reports a problem", message);
+    }
+  }
+
+  #listPartitions(prefix: string): readonly number[] {
+    const { home } = this.#stage;
+    return prefix.startsWith("{") ? [home.partitionOf(prefix)] : home.partitions;
   }
 
   /** Checks the response to a stale get, from the copy or from home. */

@@ -1,5 +1,5 @@
-// The theme `edge`: an edge proxy behind a slow line, under cuts, crashes, full disks and wrong
-// clocks.
+// The theme `edge`: an edge proxy behind a slow line, under cuts, crashes, full disks, wrong
+// clocks, hot keys and gateways.
 
 import type { SimOptions } from "../../schedule.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -16,6 +16,11 @@ const FAULT_KINDS = [
   "full-disk",
   "wall-jump",
   "lost-history",
+  "clock-set",
+  "hot-key",
+  "busy-collection",
+  "gateway-answers",
+  "gateway-resends",
 ] as const;
 
 export interface EdgeFault {
@@ -30,6 +35,8 @@ export interface EdgeOptions {
   readonly bytesPerSecond: number;
   /** Size of the largest values. */
   readonly valueBytes: number;
+  /** Whether one of the prefixes has a hash tag. */
+  readonly hasHashTag: boolean;
   readonly faults: readonly EdgeFault[];
 }
 
@@ -55,6 +62,7 @@ export function edgeTheme(random: SeededRandom, drawn: SimOptions): Plot {
       roundTripMs: random.pick([6, 40, 300]),
       bytesPerSecond,
       valueBytes: random.pick([200, 4000, 8000]),
+      hasHashTag: random.chance(0.4),
       faults,
     },
   };

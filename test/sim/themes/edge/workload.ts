@@ -9,16 +9,16 @@ import { EdgeChecks, type ReadContext } from "./checks.ts";
 import { type Outcome, SdkProgram } from "./sdk_program.ts";
 import type { Reply, Stage } from "./stage.ts";
 
-export const PREFIXES = ["prices/", "menu/"];
 const KEY_COUNT = 40;
 /** Number of keys that one transaction writes. */
 const GROUP_SIZE = 8;
 const JSON_HEADERS = { "content-type": "application/json" };
 
 export class Workload {
+  readonly prefixes: readonly string[];
   /** Number of responses that were checked. */
   checkedCount = 0;
-  /** The largest distance between two offsets that the proxy's wall clock has had. */
+  /** The largest error that the proxy's deadlines may have, because its clock was set. */
   wallSpreadMs = 0;
   isOver = false;
   readonly #stage: Stage;
@@ -31,7 +31,8 @@ export class Workload {
   /** The outcome of each write through the proxy. Each has its own key. */
   readonly #outcomes = new Map<string, Outcome>();
 
-  constructor(stage: Stage, valueBytes: number) {
+  constructor(stage: Stage, prefixes: readonly string[], valueBytes: number) {
+    this.prefixes = prefixes;
     this.#stage = stage;
     this.#random = stage.random.stream("workload");
     this.#valueBytes = valueBytes;
@@ -54,7 +55,7 @@ export class Workload {
     };
     await Promise.all([
       repeat(250, () => this.#writeAtHome()),
-      repeat(300, () => this.scan(this.#random.pick(PREFIXES))),
+      repeat(300, () => this.scan(this.#random.pick(this.prefixes))),
       repeat(400, () => this.#get(this.#drawKey())),
       repeat(2000, () => this.#readBounded()),
       repeat(1000, () => this.#writeAtShop()),
@@ -66,7 +67,7 @@ export class Workload {
 
   /** Runs concurrent calls of the SDK, and returns whether all have succeeded. */
   runSdkBatch(): Promise<boolean> {
-    return this.#sdk.runBatch(PREFIXES[0], [this.#drawKey(), this.#drawKey()]);
+    return this.#sdk.runBatch(this.prefixes[0], [this.#drawKey(), this.#drawKey()]);
   }
 
   close(): Promise<void> {
@@ -86,6 +87,7 @@ export class Workload {
     const reply = await this.#stage.atShop(`/keys?prefix=${prefix}&consistency=stale`);
     if (reply.status !== 200) this.#stage.fail("a whole copy always serves", reply.text);
     else this.#checks.checkScan(prefix, reply, context);
+    if (reply.status === 200 && context.isFollowing) this.#checks.checkLag(prefix, reply, context);
     this.checkedCount++;
     return reply;
   }
@@ -109,7 +111,7 @@ export class Workload {
   }
 
   #drawKey(): string {
-    return `${this.#random.pick(PREFIXES)}${this.#random.int(KEY_COUNT)}`;
+    return `${this.#random.pick(this.prefixes)}${this.#random.int(KEY_COUNT)}`;
   }
 
   /** Draws the keys that a transaction writes together. They share a partition. */
@@ -151,7 +153,7 @@ export class Workload {
       case "other":
         return send("PUT", `/key/sales/${random.int(4)}`, "x");
       case "txn": {
-        const then = this.#drawGroup(random.pick(PREFIXES)).map((key) =>
+        const then = this.#drawGroup(random.pick(this.prefixes)).map((key) =>
           random.chance(0.2) ? { op: "delete", key } : { op: "put", key, value: this.#drawText() }
         );
         return send("POST", "/txn", JSON.stringify({ then }), JSON_HEADERS);
@@ -161,7 +163,8 @@ export class Workload {
 
   async #describeRead(): Promise<ReadContext> {
     const { json: { following } } = await this.#stage.atShop("/health/ready");
-    return { startedMs: this.#stage.scheduler.nowMs, aheadMs: following ? 0 : this.wallSpreadMs };
+    const aheadMs = following ? 0 : this.wallSpreadMs;
+    return { startedMs: this.#stage.scheduler.nowMs, aheadMs, isFollowing: following };
   }
 
   async #get(
@@ -190,7 +193,7 @@ export class Workload {
 
   /** Reads a group at the Redis port. Scans before and after it show which versions it may see. */
   async #readWithRedis(): Promise<void> {
-    const prefix = this.#random.pick(PREFIXES);
+    const prefix = this.#random.pick(this.prefixes);
     const keys = this.#drawGroup(prefix);
     const before = await this.scan(prefix);
     if (before === undefined) return;
@@ -199,6 +202,8 @@ export class Workload {
       : [["MULTI"], ...keys.map((key) => ["GET", key]), ["EXEC"]];
     const client = await this.#stage.dialRedis();
     const replies = await client.pipeline(commands).finally(() => client.close());
+    // The test's client returns the end of its connection as a reply.
+    if (replies.at(-1) instanceof Error) throw replies.at(-1);
     const after = await this.scan(prefix);
     this.#checks.checkValues(keys, replies.at(-1), before.json.applied, after!.json.applied);
     this.checkedCount++;
@@ -206,7 +211,7 @@ export class Workload {
 
   /** Writes through the proxy, and reads the write back. */
   async #writeAtShop(): Promise<void> {
-    const key = `${PREFIXES[0]}shop/${this.#outcomes.size}`;
+    const key = `${this.prefixes[0]}shop/${this.#outcomes.size}`;
     this.#outcomes.set(key, "unknown");
     const { status, json, headers } = await this.#stage.atShop(`/key/${key}`, {
       method: "PUT",
@@ -221,7 +226,7 @@ export class Workload {
    * state.
    */
   async #watch(): Promise<void> {
-    const [, prefix] = PREFIXES;
+    const [, prefix] = this.prefixes;
     const listed = await this.scan(prefix);
     if (listed === undefined) return;
     const { home } = this.#stage;

@@ -116,6 +116,19 @@ shopTest("a POST that a node does not understand runs as nothing else", {}, asyn
   assertEquals((await shop.atHome("/key/n")).status, 404);
 });
 
+shopTest("a call of a batch, whose headers a page can set, keeps its method", {}, async (shop) => {
+  await shop.put("n/increment", "x");
+  const { clusterId } = (await shop.atHome("/cluster")).json;
+  const headers = { "pontoon-cluster": `${clusterId};post`, "sec-pontoon-method": "DELETE" };
+  const calls = [["POST", "/key/n/increment", 1000, 0, 0, "{}", headers]];
+  const body = JSON.stringify({ calls });
+  assertStringIncludes(
+    (await shop.atHome("/calls", { method: "POST", body, headers: JSON_TYPE })).text,
+    "misdirected",
+  );
+  assertEquals((await shop.atHome("/key/n/increment")).status, 200);
+});
+
 shopTest("the proxy rejects a request that names another cluster", {}, async (shop) => {
   await shop.open();
   const headers = { "pontoon-cluster": "another" };

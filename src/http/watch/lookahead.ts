@@ -42,22 +42,33 @@ export class Lookahead {
     return isAfter(this.#last.get(event.key)!, event);
   }
 
-  /** Reads the window that starts with an event. */
-  async moveTo(first: WatchEvent): Promise<Failure | undefined> {
+  /** Moves to the window that starts with an event. `rest` are all later events, if they are read. */
+  async moveTo(
+    first: WatchEvent,
+    rest: readonly WatchEvent[] | undefined,
+  ): Promise<Failure | undefined> {
+    this.#last.clear();
+    if (rest !== undefined) return void this.#add([first, ...rest]);
     const range = { ...this.#range, position: findPositionBefore(first) };
     const reader = new HistoryReader(this.#host, this.#filter, range);
-    this.#last.clear();
     for (let totalBytes = 0; totalBytes < this.#windowBytes && !reader.isDone;) {
       const batch = await reader.read();
       if (!batch.ok) return batch;
-      for (const event of batch.events) {
-        const { key, revision, subIndex } = event;
-        const sizeBytes = measureEvent(event);
-        totalBytes += sizeBytes - (this.#last.get(key)?.sizeBytes ?? 0);
-        this.#last.set(key, { revision, subIndex, sizeBytes });
-      }
+      totalBytes += this.#add(batch.events);
       if (!reader.isDone) await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
     }
     return undefined;
+  }
+
+  /** Adds events to the window, and returns by how much its last changes have grown. */
+  #add(events: readonly WatchEvent[]): number {
+    let grownBytes = 0;
+    for (const event of events) {
+      const { key, revision, subIndex } = event;
+      const sizeBytes = measureEvent(event);
+      grownBytes += sizeBytes - (this.#last.get(key)?.sizeBytes ?? 0);
+      this.#last.set(key, { revision, subIndex, sizeBytes });
+    }
+    return grownBytes;
   }
 }

@@ -97,7 +97,10 @@ export class PartitionPoll {
       this.#takenRevision = event.revision;
       let isSuperseded = false;
       if (lookahead !== undefined && (exact!.isLatest || isCollectionMarker(event.value))) {
-        if (!lookahead.covers(event)) this.failure = await lookahead.moveTo(event);
+        if (!lookahead.covers(event)) {
+          const rest = this.#reader.isDone ? this.#events.toReversed() : undefined;
+          this.failure = await lookahead.moveTo(event, rest);
+        }
         if (this.failure !== undefined) break;
         isSuperseded = lookahead.isSuperseded(event);
         if (!isSuperseded && isCollectionMarker(event.value)) event = await this.#render(event);

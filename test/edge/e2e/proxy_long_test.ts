@@ -126,7 +126,7 @@ Deno.test("real clients read from a proxy that was killed and restarted without 
         edge.url,
       );
     assertEquals(await cli("get", "prices/29"), "149");
-    assertMatch(await cli("list", "prices/2"), /prices\/29/);
+    assertMatch(await cli("scan", "prices/2"), /prices\/29/);
   });
   await t.step("ioredis and node-redis", async () => {
     const io = new Redis(edge.redis);
@@ -250,7 +250,7 @@ Deno.test("a write whose connection breaks is not sent again", async () => {
       });
       const breaker = new TransformStream<Uint8Array, Uint8Array>({
         transform(chunk, controller) {
-          if (!/^(PUT|DELETE) \/key\/lost/.test(new TextDecoder().decode(chunk))) {
+          if (!/^\w+ \/key\/lost/.test(new TextDecoder().decode(chunk))) {
             return controller.enqueue(chunk);
           }
           writeCount++;

@@ -97,7 +97,7 @@ const put = ({ http }: TestNode, key: string) =>
   fetch(`http://${http}/key/${key}`, { method: "PUT", body: "new" });
 
 const fixtures = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
-  /^(edge_)?v\d+$/.test(name)
+  /^((edge_)?v\d+|clusters)$/.test(name)
 );
 const versions = fixtures.filter((name) => name.startsWith("v"));
 

@@ -2,6 +2,7 @@
 // Planted violations show that each rule still works.
 
 import { assert, assertEquals } from "@std/assert";
+import { Feature, Level, SERVING_FLOOR } from "../src/base/levels.ts";
 import { findViolations } from "./support/boundaries.ts";
 
 const ROOT = new URL("../", import.meta.url);
@@ -174,4 +175,30 @@ Deno.test("findViolations() accepts code that only resembles a violation", () =>
   assertEquals(messages("src/main.ts", "Deno.exit(0);"), []);
   assertEquals(messages("src/run.ts", 'import { createApp } from "./http/app.ts";'), []);
   assertEquals(messages("src/store/x.ts", 'import tree from "sorted-btree";'), []);
+});
+
+/** The code that decodes or applies stored data, which keeps the rules of every level. */
+const REPLAYS = [
+  "src/store/",
+  "src/partition/",
+  "src/wal/",
+  "src/time/",
+  "src/base/levels.ts",
+  "src/base/library_keys.ts",
+  "src/node/cuts/backup_source.ts",
+  "src/node/hosting/replica_factory.ts",
+  "src/node/hosting/tiering/partition_tier.ts",
+];
+
+Deno.test("only the code that replays stored data names a level up to the serving floor", () => {
+  const levels = { Level, Feature };
+  const named = [...sourceFiles("src")].filter((path) =>
+    !REPLAYS.some((one) => path.startsWith(one))
+  )
+    .flatMap((path) =>
+      [...read(path).matchAll(/(?<!`)\b(Level|Feature)\.(\w+)/g)]
+        .filter(([, table, name]) => levels[table][name] <= SERVING_FLOOR)
+        .map(([text]) => `${path}: ${text}`)
+    );
+  assertEquals(named, []);
 });

@@ -50,8 +50,8 @@ Deno.test("invariant names are unique and equal to their anchors", () => {
 });
 
 Deno.test("citations are found in lists and across comment lines", () => {
-  assertEquals(parseCitations("// Aborts (invariant: wait-die)."), ["wait-die"]);
-  assertEquals(parseCitations("// Aborts (invariant:\n  //   wait-die)."), ["wait-die"]);
+  assertEquals(parseCitations("// Aborts (invariant: ticket-order)."), ["ticket-order"]);
+  assertEquals(parseCitations("// Aborts (invariant:\n  //   ticket-order)."), ["ticket-order"]);
   assertEquals(parseCitations("/**\n * X (invariants: a-b,\n * c) (invariant: d).\n */"), [
     "a-b",
     "c",

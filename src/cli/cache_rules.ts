@@ -1,17 +1,10 @@
 // Reads, formats and copies cache rules, for the commands that list, save and move data.
 
 import { isSameCacheRule } from "../base/cache_rules.ts";
-import { Level } from "../base/levels.ts";
 import { type CacheRuleView, type ClusterView, PontoonError } from "../client/mod.ts";
 import { bulkCallOptions } from "./transfer/bulk_writer.ts";
 import type { Context } from "./context.ts";
-import {
-  DISCOVERY_TIMEOUT_MS,
-  newestView,
-  type NodeResponse,
-  queryCluster,
-  queryNode,
-} from "./endpoints.ts";
+import { DISCOVERY_TIMEOUT_MS, newestView, type NodeResponse, queryCluster } from "./endpoints.ts";
 import { EXIT, Exit } from "./exit.ts";
 
 /**
@@ -22,29 +15,14 @@ export async function fetchCacheRules(context: Context): Promise<readonly CacheR
   // The longer timeout applies only if no node responds within the short one.
   let responses = await ask(Math.min(context.timeoutMs, DISCOVERY_TIMEOUT_MS));
   if (newestView(responses) === undefined) responses = await ask(context.timeoutMs);
-  return await readCacheRules(context, responses);
+  return readCacheRules(responses);
 }
 
 /** Returns the rules of the newest among the responses to `GET /cluster`. */
-async function readCacheRules(
-  context: Context,
-  responses: readonly NodeResponse<ClusterView>[],
-): Promise<readonly CacheRuleView[]> {
+function readCacheRules(responses: readonly NodeResponse<ClusterView>[]): readonly CacheRuleView[] {
   const view = newestView(responses);
-  let failed: NodeResponse<unknown> = responses[0];
-  if (view !== undefined) {
-    if (view.caches !== undefined) return view.caches;
-    if ((view.featureLevel?.level ?? Level.First) < Level.OneCluster) return [];
-    // Version 0.4 lists its rules only in its status.
-    const { endpoint } = responses.find(({ body }) => body === view)!;
-    const status = await queryNode<Pick<ClusterView, "caches">>(
-      context,
-      endpoint,
-      "/cluster/status",
-    );
-    if (status.body !== undefined) return status.body.caches ?? [];
-    failed = status;
-  }
+  if (view !== undefined) return view.caches;
+  const [failed] = responses;
   const code = failed.status >= 400 && failed.status < 500 ? EXIT.error : EXIT.unavailable;
   throw new Exit(code, `Cannot read the cache rules of ${failed.endpoint.name}: ${failed.error}`, {
     cause: failed,

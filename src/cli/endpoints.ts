@@ -2,11 +2,13 @@
 // which chooses the node itself.
 
 import { isReplaced } from "../base/roles.ts";
+import { checkNodeVersion } from "../base/version.ts";
 import type { ClusterView } from "../client/mod.ts";
 import { completeAddress } from "../client/calls/addresses.ts";
 import { chooseFailure } from "../client/calls/connect_advice.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
+import { EXIT, Exit } from "./exit.ts";
 import { parseFields } from "./format.ts";
 import { describeFailure } from "./unreachable.ts";
 
@@ -117,6 +119,13 @@ export function newestView<View extends ClusterView>(
   )[0];
 }
 
+/** Throws `Exit` if every node that has responded is too old. */
+function refuseOutdated(responses: readonly NodeResponse<ClusterView>[]): void {
+  const problems = responses.filter(({ body }) => body !== undefined)
+    .map(({ endpoint, body }) => checkNodeVersion(endpoint.url, body!.version));
+  if (!problems.includes(undefined)) throw new Exit(EXIT.error, problems[0]!);
+}
+
 /**
  * Returns the members in the newest cluster map, plus any other nodes in `--endpoints`. Dead
  * members that have been replaced are left out, unless `withReplaced` is set.
@@ -131,6 +140,7 @@ export async function discoverEndpoints(
   const newest = newestView(responses);
   const scheme = new URL(given[0].url).protocol;
   if (newest === undefined) return given;
+  refuseOutdated(responses);
   const reached = new Map(
     responses.flatMap(({ endpoint, body }) =>
       body?.clusterId === newest.clusterId ? [[body.nodeId, endpoint.url]] : []

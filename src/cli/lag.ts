@@ -82,6 +82,6 @@ export function findRoundTripMs(
   const measure = (from: string, to: string) =>
     views.find((view) => view.nodeId === from)?.members.find((one) => one.nodeId === to)
       ?.roundTripMs;
-  // Either end may be of an older version, or out of this command's reach.
+  // Either end may be out of this command's reach.
   return nodeId === leader ? 0 : measure(leader, nodeId) ?? measure(nodeId, leader);
 }

@@ -17,8 +17,8 @@ export interface ClearResult {
 
 interface ClearDocument {
   readonly deletedCount?: number;
-  /** By partition, a log index at which the keys were gone. Older nodes omit it. */
-  readonly applied?: Readonly<Record<string, number>>;
+  /** By partition, a log index at which the keys were gone. */
+  readonly applied: Readonly<Record<string, number>>;
 }
 
 /** Implements {@linkcode Kv.clear}. */

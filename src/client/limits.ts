@@ -74,8 +74,6 @@ export const TRANSACT_GUARDS_MAX = 32;
 export const TRANSACT_RANGES_MAX = 32;
 /** Maximum number of operations in one request of a transaction, and thus of its writes. */
 export const TRANSACT_OPERATIONS_MAX = 1000;
-/** Maximum number of comparisons, or of operations, that nodes of earlier releases accept. */
-export const TRANSACT_ITEMS_MAX_RELEASED = 128;
 /** Maximum number of different warnings about options per client. Later ones are dropped. */
 export const OPTION_WARNINGS_MAX = 100;
 /** Maximum length of an `idempotencyKey` in base64url, which leaves room in its header. */

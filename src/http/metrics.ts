@@ -426,7 +426,7 @@ function addTiering(families: Families, tiering: NodeStats["tiering"]): void {
   const counter = families.counter.bind(families);
   gauge(
     "tiering_on",
-    "1 if `--tiering` is set and the feature level allows it.",
+    "1 if `--tiering` is in effect.",
     tiering.state === "on",
   );
   gauge(

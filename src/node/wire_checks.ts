@@ -97,7 +97,7 @@ export type WireChecks = [
   AssertNone<Difference<Api.CutProbeResult, Wire.WireCutResponse>>,
   AssertNone<Difference<CacheReportResponse, Wire.WireCacheResponse>>,
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
-  AssertNone<Difference<LeadsResponse, Omit<Wire.WireLeadsResponse, "traffic">>>,
+  AssertNone<Difference<LeadsResponse, Wire.WireLeadsResponse>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
   AssertNone<Difference<{ edges: HeardEdge[] }, Wire.WireEdgesResponse>>,
   AssertNone<Difference<KeySample, Wire.WireHotKeysResponse>>,

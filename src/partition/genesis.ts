@@ -41,7 +41,7 @@ export interface Genesis {
   readonly replication: number;
   /** Number of data partitions, from 1 to `PARTITIONS_MAX`. It never changes. */
   readonly partitionCount: number;
-  /** The map's field of this name, from `Feature.gatheredByDefault`. */
+  /** The map's field of this name, from `Level.Defaults`. */
   readonly gathersWhileSmall?: true | undefined;
   readonly members: readonly GenesisMember[];
 }

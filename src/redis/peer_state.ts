@@ -13,7 +13,7 @@ const ROUNDS_MAX = 10;
 
 /** Starts the copying. It ends by itself, or when the returned ticker is stopped. */
 export function copyPeerState(context: RedisContext): Ticker {
-  const { clock, service, scripts, cursors, shares, channels } = context;
+  const { clock, service, scripts, cursors, shares } = context;
   let roundCount = 0;
   let dueMs = 0;
   const copy = async () => {
@@ -29,7 +29,7 @@ export function copyPeerState(context: RedisContext): Ticker {
     if (isComplete || roundCount === ROUNDS_MAX) ticker.stop();
   };
   const ticker = new Ticker(clock, POLL_INTERVAL_MS, () => {
-    const mayAsk = service.hasMap && !service.isCutOff && channels.peers.supports("listScripts");
+    const mayAsk = service.hasMap && !service.isCutOff;
     if (mayAsk && clock.monotonicMs() >= dueMs) void copy();
   });
   ticker.start();

@@ -15,6 +15,7 @@
 
 import { concatBytes, NO_BYTES, utf8Bytes } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
+import { SERVING_FLOOR } from "../base/levels.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Clock, Connection, Digest } from "../platform/ports.ts";
 import type { TransportEnvironment } from "./environment.ts";
@@ -41,6 +42,10 @@ export const LinkKind = {
   /** A single control call. Neither node needs to be in a cluster yet. */
   Call: 2,
 } as const;
+
+/** The way on for a peer below the serving floor. Its log shows this text too. */
+const FULL_STOP_ADVICE = ". Releases before 0.9.0 cannot be upgraded one node at a time: " +
+  "stop and upgrade all nodes, or roll this node back and upgrade to 0.10.0 first";
 
 /** Reasons for a failed handshake, each encoded on the wire as its index. */
 const REJECTION_CODES = [
@@ -148,7 +153,8 @@ function checkVersion(version: number, { oldest, newest }: ProtocolVersions, who
   const known = oldest === newest ? `version ${newest}` : `versions ${oldest} to ${newest}`;
   throw new HandshakeError(
     "version",
-    `${who} uses peer protocol version ${version}, but this node supports ${known}`,
+    `${who} uses peer protocol version ${version}, but this node supports ${known}` +
+      (version < SERVING_FLOOR ? FULL_STOP_ADVICE : ""),
   );
 }
 

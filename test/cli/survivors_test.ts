@@ -1,6 +1,7 @@
 // Tests replica selection in `kv recover`, with two scripted survivors of a five-node cluster.
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { BlockType, dumpBlocks, encodeBlock, encodeMetadata } from "../../src/backup/mod.ts";
 import { encodeEnvelope, Store } from "../../src/store/mod.ts";
 import { Folder, LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
@@ -32,7 +33,7 @@ function survivor(
     const partition = Number(/partitions\/(\d+)\/copy/.exec(pathname)?.[1]);
     if (held[partition] === undefined) return Response.json(edit(viewOf(name, held, addresses)));
     requested.push(`${partition}${search.includes("leaderless=true") ? " leaderless" : ""}`);
-    const store = new Store();
+    const store = new Store(undefined, NEWEST_LEVEL);
     const put = { kind: "put", key: name, value: new Uint8Array(1), contentType: "a/b" } as const;
     store.apply(1, encodeEnvelope({ timeMs: 5, command: put }));
     const source = { partition, nodeId: name, copy: "c", applied: 1, state: store.freeze() };

@@ -2,13 +2,12 @@
 // result.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { type ConnectOptions, PontoonError } from "../../src/client/mod.ts";
 import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
 
 function newCluster(): FakeCluster {
   const cluster = new FakeCluster();
-  cluster.level = Level.Calls;
+  cluster.showsBatches = true;
   return cluster;
 }
 
@@ -147,20 +146,6 @@ Deno.test("large values bypass batching in both directions", async () => {
   await kv.close();
 });
 
-Deno.test("a write's retries stay unbatched if the cluster enables batching during the call", async () => {
-  const cluster = new FakeCluster();
-  await using kv = await cluster.connect();
-  const { mapRequests } = cluster;
-  cluster.level = Level.Calls;
-  cluster.epoch++;
-  // Lose responses until the client has refreshed its map, and then twice more.
-  let left = 2;
-  cluster.fate = () => cluster.mapRequests === mapRequests || left-- > 0 ? "after" : undefined;
-  const writing = kv.set("a", 1, { ifRevision: 0 });
-  assertEquals(await writing.then(({ ok }) => ok, ({ code }) => code), true);
-  assertEquals(new Set(cluster.seen.map(({ target }) => target)), new Set(["/key/a"]));
-});
-
 Deno.test("slow batched calls give their in-flight permits to other calls", async () => {
   const { cluster, kv } = await start({ maxInFlight: 4 });
   const { node } = cluster.api;
@@ -216,19 +201,6 @@ Deno.test("a rejected batch fails its calls with the rejection", async () => {
   const error = await assertRejects(() => Promise.all([kv.get("a"), kv.get("b")]));
   assertEquals((error as { code?: string }).code, "unauthorized");
   await kv.close();
-});
-
-Deno.test("calls are not batched below the required feature level", async () => {
-  const { cluster, lines, kv } = await start();
-  cluster.level = Level.Calls - 1;
-  const old = await cluster.connect();
-  await Promise.all([old.set("a", 1), old.set("b", 1)]);
-  assertEquals(lines, []);
-  assertEquals(cluster.seen.map(({ headers }) => headers.get("pontoon-session")?.slice(32)), [
-    ";seq=1;ack=0",
-    ";seq=2;ack=0",
-  ]);
-  await Promise.all([old.close(), kv.close()]);
 });
 
 Deno.test("a token callback runs for each batch", async () => {

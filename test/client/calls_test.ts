@@ -2,9 +2,8 @@
 // cluster.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { type CallEvent, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemResponse, VALUES_BY_PATH } from "./fake_cluster.ts";
 
 Deno.test("calls go directly to the leader", async () => {
   const cluster = new FakeCluster();
@@ -158,12 +157,11 @@ Deno.test("a proxy's HTML page counts as a lost response even with status 200", 
 });
 
 Deno.test("a deadline error names the node that timed out exactly once", async () => {
-  for (const level of [Level.First, Level.Calls]) {
+  for (const value of VALUES_BY_PATH.values()) {
     const cluster = new FakeCluster(1);
-    cluster.level = level;
     await using kv = await cluster.connect();
     cluster.hidden.add(0);
-    const error = await assertRejects(() => kv.get("a", { timeoutMs: 50 }), PontoonError);
+    const error = await assertRejects(() => kv.set("a", value, { timeoutMs: 50 }), PontoonError);
     const words = "1 attempt, last error: http://n1:1 did not respond: the attempt timed out";
     assertEquals(error.message, `Deadline exceeded: ${words}`);
   }

@@ -12,10 +12,21 @@ const EMPTY_PAGE = { keys: [], cursor: null, applied: {}, watchCursor: "w", coun
 /** Returns a function that connects to a node whose responses come from `respond`. */
 function setUp(respond = () => Response.json({ revision: 7 })) {
   const sent = [];
+  const serve = async (request) => {
+    sent.push(request);
+    const { target, signal } = request;
+    return target === "/cluster" ? Response.json(clusterMap()) : await respond(target, signal);
+  };
   const fetch = async (url, { method, headers, body, signal }) => {
     const target = url.slice("http://a".length);
-    sent.push({ method, target, headers, body, signal });
-    return target === "/cluster" ? Response.json(clusterMap()) : await respond(target, signal);
+    if (target !== "/calls") return await serve({ method, target, headers, body, signal });
+    const { calls, session } = JSON.parse(body);
+    const answers = calls.map(async ([method, target, timeoutMs, sequence, , body, own], place) => {
+      const request = { method, target, timeoutMs, session, sequence, body, signal };
+      const response = await serve({ ...request, headers: { ...headers, ...own } });
+      return [place, response.status, 0, await response.json()];
+    });
+    return new Response(`${JSON.stringify({ line: 0, answers: await Promise.all(answers) })}\n`);
   };
   return { sent, open: (options) => connect("http://a", { fetch, ...options }) };
 }
@@ -93,7 +104,7 @@ Deno.test("a request has the current token, and no such header without one", asy
     const headers = sent.map((one) =>
       "authorization" in one.headers ? one.headers.authorization : "none"
     );
-    assertEquals([headers, sent[1].headers["pontoon-timeout-ms"]], [expected, "2500"]);
+    assertEquals([headers, sent[1].timeoutMs], [expected, 2500]);
   }
 });
 
@@ -202,5 +213,5 @@ Deno.test("outside a request, the first call loads the map and chooses the sessi
   allow();
   await kv.set("k", "v");
   assertEquals(sent.map(({ target }) => target), ["/cluster", "/key/k"]);
-  assertMatch(sent[1].headers["pontoon-session"], /^[\da-f]{32};seq=1;ack=0$/);
+  assertMatch(`${sent[1].session} ${sent[1].sequence}`, /^[\da-f]{32} 1$/);
 });

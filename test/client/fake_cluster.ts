@@ -3,7 +3,8 @@
 
 import { connect, type ConnectOptions, type Kv } from "../../src/client/mod.ts";
 import type { ClusterDocument } from "../../src/client/calls/routing.ts";
-import { Level } from "../../src/base/levels.ts";
+import { BATCHED_BODY_LENGTH_MAX } from "../../src/client/limits.ts";
+import { PONTOON_VERSION } from "../../src/base/version.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { Api } from "../http/harness.ts";
 
@@ -21,6 +22,12 @@ export interface RecordedRequest {
   readonly target: string;
   readonly headers: Headers;
 }
+
+/** A value that the SDK sends in a batch, and one that needs a request of its own. */
+export const VALUES_BY_PATH = new Map([
+  ["in a batch", "x"],
+  ["separately", "x".repeat(BATCHED_BODY_LENGTH_MAX + 1)],
+]);
 
 const JSON_HEADERS = { "content-type": "application/json" };
 const PROBLEM_HEADERS = { "content-type": "application/problem+json" };
@@ -55,8 +62,9 @@ export class FakeCluster {
   /** Requests received, in order, except probes and those for the cluster map. */
   readonly seen: RecordedRequest[] = [];
   mapRequests = 0;
-  /** Feature level of the cluster. At `Level.Calls` and above, the SDK batches small calls. */
-  level: number = Level.First;
+  version = PONTOON_VERSION;
+  /** Whether `seen` and `fate` get a `POST /calls` as one request, instead of each of its calls. */
+  showsBatches = false;
   /** Chooses the fault for each request that reaches a running node. */
   fate: (seen: RecordedRequest) => Fault | Promise<Fault> = () => undefined;
   /** Number of requests in progress. */
@@ -87,7 +95,7 @@ export class FakeCluster {
     return {
       clusterId: "c",
       epoch: this.epoch,
-      featureLevel: { level: this.level },
+      version: this.version,
       members,
       routing: [{ partition: PARTITION, slots: [[0, 16384]], replicas, leader }],
     };
@@ -118,6 +126,12 @@ export class FakeCluster {
       return new Response(JSON.stringify(this.map()), { headers: JSON_HEADERS });
     }
     if (seen.target === "/health/live") return Response.json({ live: true });
+    const isSplit = seen.target === "/calls" && !this.showsBatches;
+    const response = isSplit ? this.#split(seen, url, init) : this.#record(seen, url, init);
+    return await orAborted(response, init.signal);
+  };
+
+  async #record(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
     this.seen.push(seen);
     this.insideMax = Math.max(this.insideMax, ++this.inside);
     try {
@@ -125,7 +139,44 @@ export class FakeCluster {
     } finally {
       this.inside--;
     }
-  };
+  }
+
+  /**
+   * Serves each call of a batch as a batch of its own, and streams the results as they complete. A
+   * lost call loses the rest of its batch.
+   */
+  async #split(batch: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
+    const { calls, ...head } = JSON.parse(String(init.body));
+    const results = calls.map(async (call, place) => {
+      const [method, target, timeoutMs, sequence, acknowledged, , own] = call;
+      const headers = new Headers({
+        ...Object.fromEntries(batch.headers),
+        "pontoon-timeout-ms": timeoutMs,
+        ...head.forward && { "pontoon-forward": head.forward },
+        ...sequence &&
+          { "pontoon-session": `${head.session};seq=${sequence};ack=${acknowledged};quick` },
+        ...own,
+      });
+      const body = JSON.stringify({ ...head, calls: [call] });
+      const seen = { node: batch.node, method, target, headers };
+      const response = await this.#record(seen, url, { ...init, body });
+      if (!response.headers.get("content-type")?.includes("json")) return response;
+      const text = await response.text();
+      if (text.trimStart().startsWith('{"line"')) return text.replace("[[0,", `[[${place},`);
+      const pauseS = Number(response.headers.get("retry-after"));
+      const answer = `[${place},${response.status},0,${text}${pauseS ? `,${pauseS}` : ""}]`;
+      return `{"line":${head.line ?? 0},"answers":[${answer}]}\n`;
+    });
+    for (const result of results) result.catch(() => {});
+    const first = await Promise.race(results);
+    if (first instanceof Response) return first;
+    const start = async (stream: ReadableStreamDefaultController) => {
+      const encoder = new TextEncoder();
+      await Promise.all(results.map(async (line) => stream.enqueue(encoder.encode(await line))));
+      stream.close();
+    };
+    return new Response(new ReadableStream({ start }));
+  }
 
   async #respond(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
     const outcome = await this.fate(seen);

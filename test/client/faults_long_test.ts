@@ -4,9 +4,8 @@
 
 import { seededRandom } from "../../chaos/base/random.ts";
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, type Fault, problemResponse } from "./fake_cluster.ts";
+import { FakeCluster, type Fault, problemResponse, VALUES_BY_PATH } from "./fake_cluster.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEEDS = 6;
@@ -29,19 +28,18 @@ function randomFault(cluster: FakeCluster, random: () => number): Fault {
   return undefined;
 }
 
-for (const way of ["separately", "together"]) {
-  Deno.test(`reported outcomes are correct under random faults when calls are sent ${way}`, () => {
-    return outcomesAreTrue(way === "together" ? Level.Calls : Level.First);
-  });
+for (const [path, value] of VALUES_BY_PATH) {
+  Deno.test(`reported outcomes are correct under random faults when calls are sent ${path}`, () =>
+    outcomesAreTrue(value));
 }
 
-async function outcomesAreTrue(level: number): Promise<void> {
+async function outcomesAreTrue(value: string): Promise<void> {
   const first = testSeed();
   const outcomes = { done: 0, none: 0, unknown: 0 };
   for (let seed = first; seed < first + SEEDS; seed++) {
     const random = seededRandom(seed);
     const cluster = new FakeCluster();
-    cluster.level = level;
+    cluster.showsBatches = true;
     // Use short timeouts, so that some calls reach their deadline.
     await using kv = await cluster.connect({ timeoutMs: 150, attemptTimeoutMs: 50 });
     cluster.fate = () => randomFault(cluster, random);
@@ -51,8 +49,8 @@ async function outcomesAreTrue(level: number): Promise<void> {
         const key = `k${worker}-${i}`;
         try {
           const result = i % 2 === 0
-            ? await kv.set(key, i, { ifRevision: 0 })
-            : await kv.atomic().check({ key, revision: 0 }).set(key, i).commit();
+            ? await kv.set(key, value, { ifRevision: 0 })
+            : await kv.atomic().check({ key, revision: 0 }).set(key, value).commit();
           // A second execution would conflict with the first.
           assertEquals(result.ok, true, `seed ${seed}: ${key} was applied twice`);
           said.set(key, "done");

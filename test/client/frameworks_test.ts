@@ -1,7 +1,6 @@
 // Checks the client under the rules of Next.js: its prerenders, and its Edge runtime.
 
 import { assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { countedSignal } from "./stubs.ts";
 import { FakeCluster, Gate } from "./fake_cluster.ts";
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -23,7 +22,7 @@ function replace(owner, name, value): Disposable {
 
 Deno.test("a framework's abort reaches it after one request, and no node counts as failed", async () => {
   for (const abort of ABORTS) {
-    const cluster = Object.assign(new FakeCluster(), { level: Level.Calls });
+    const cluster = Object.assign(new FakeCluster(), { showsBatches: true });
     let aborted;
     const fetch = (url, init) =>
       aborted?.push(url) ? Promise.reject(abort) : cluster.fetch(url, init);
@@ -51,7 +50,7 @@ Deno.test("a framework's abort reaches it after one request, and no node counts 
 });
 
 Deno.test("a prerender's abort does not reach a request whose call waits behind it", async () => {
-  const cluster = Object.assign(new FakeCluster(1), { level: Level.Calls });
+  const cluster = Object.assign(new FakeCluster(1), { showsBatches: true });
   const prerender = new AsyncLocalStorage();
   const [sent, ended] = [new Gate(), new Gate()];
   const fetch = async (url, init) => {
@@ -70,7 +69,7 @@ Deno.test("a prerender's abort does not reach a request whose call waits behind 
 });
 
 Deno.test("a read uses neither random numbers nor the date before its first request", async () => {
-  const cluster = Object.assign(new FakeCluster(), { level: Level.Calls });
+  const cluster = Object.assign(new FakeCluster(), { showsBatches: true });
   const fetch = (url) =>
     url.endsWith("/cluster")
       ? Promise.resolve(Response.json(cluster.map()))

@@ -1,11 +1,10 @@
 // Checks the SDK's behavior behind a reverse proxy, and when a call may bypass `fetch`.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { isFetchDirect } from "../../src/client/calls/fetch_route.ts";
 import { StreamProbe } from "../../src/client/calls/stream_probe.ts";
 import { PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, problemResponse } from "./fake_cluster.ts";
+import { FakeCluster, problemResponse, VALUES_BY_PATH } from "./fake_cluster.ts";
 
 const PROXY = "http://proxy:1";
 
@@ -16,10 +15,9 @@ function behindProxy() {
   return cluster;
 }
 
-for (const level of [Level.First, Level.Calls]) {
-  Deno.test(`a write outlasts gateway errors and is applied once at level ${level}`, async () => {
+for (const [path, value] of VALUES_BY_PATH) {
+  Deno.test(`a write outlasts gateway errors and is applied once ${path}`, async () => {
     const cluster = behindProxy();
-    cluster.level = cluster.api.node.level = level;
     let statuses: number[] = [];
     await using kv = await cluster.connect({
       timeoutMs: 60_000,
@@ -31,8 +29,8 @@ for (const level of [Level.First, Level.Calls]) {
       },
     }, [PROXY]);
     statuses = [502, 504, 522, 502];
-    assertEquals((await kv.increment("n")).ok, true);
-    assertEquals([statuses, (await kv.get("n")).value], [[], "1"]);
+    assertEquals((await kv.set("n", value, { ifRevision: 0 })).ok, true);
+    assertEquals([statuses, (await kv.get("n")).value], [[], value]);
   });
 }
 
@@ -51,7 +49,8 @@ Deno.test("a rejected PUT is unknown behind a proxy, which may have resent it", 
   const cluster = behindProxy();
   await using kv = await cluster.connect({}, [PROXY]);
   cluster.fate = () => problemResponse(403, "forbidden");
-  assertEquals((await assertRejects(() => kv.set("a", 1), PontoonError)).outcome, "unknown");
+  const put = () => kv.set("a", VALUES_BY_PATH.get("separately"));
+  assertEquals((await assertRejects(put, PontoonError)).outcome, "unknown");
   assertEquals((await assertRejects(() => kv.increment("a"), PontoonError)).outcome, "none");
 });
 
@@ -76,11 +75,14 @@ Deno.test("keys survive a proxy that strips a prefix and normalizes paths", asyn
 });
 
 Deno.test("the node tells proxies not to buffer the results of a batch", async () => {
-  const response = await new FakeCluster().fetch("http://n1:1/calls", {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: '{"calls":[["GET","/health/live",1000]]}',
-  });
+  const response = await Object.assign(new FakeCluster(), { showsBatches: true }).fetch(
+    "http://n1:1/calls",
+    {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: '{"calls":[["GET","/health/live",1000]]}',
+    },
+  );
   await response.text();
   assertEquals([response.status, response.headers.get("x-accel-buffering")], [200, "no"]);
 });

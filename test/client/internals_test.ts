@@ -55,14 +55,14 @@ Deno.test("Session acknowledges everything before the oldest open write, and not
   const a = session.tryOpen(1)!;
   const b = session.tryOpen(1)!;
   const elsewhere = session.tryOpen(2)!;
-  assertEquals(session.header(b, false), `${ID};seq=2;ack=0`);
-  assertEquals(session.header(elsewhere, false), `${ID};seq=3;ack=2`);
+  assertEquals(session.header(b), `${ID};seq=2;ack=0;quick`);
+  assertEquals(session.header(elsewhere), `${ID};seq=3;ack=2;quick`);
   session.close(b);
   const c = session.tryOpen(1)!;
-  assertEquals(session.header(c, false), `${ID};seq=4;ack=0`);
+  assertEquals(session.header(c), `${ID};seq=4;ack=0;quick`);
   session.close(a);
-  assertEquals(session.header(c, false), `${ID};seq=4;ack=3`);
-  assertEquals(session.header(c, true), `${ID};seq=4;ack=3;quick`);
+  assertEquals(session.header(c), `${ID};seq=4;ack=3;quick`);
+  assertEquals(session.header(c), `${ID};seq=4;ack=3;quick`);
 });
 
 Deno.test("Session blocks writes while a partition's window is full", async () => {

@@ -1,19 +1,18 @@
 // Checks the SDK's locks: requests per handover, FIFO order, and clusters without long polls.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import type { Kv } from "../../src/client/mod.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
 const NAME = "job";
 
 /**
- * Fake cluster at the newest feature level with a running clock. It records the target of each
+ * Fake cluster with a running clock. It records the target of each
  * batched call.
  */
 class Cluster extends FakeCluster implements Disposable {
   readonly asked: string[] = [];
-  override level = NEWEST_LEVEL;
+  override showsBatches = true;
   readonly #tick = setInterval(() => this.api.scheduler.runFor(5), 1);
 
   override connect(): Promise<Kv> {

@@ -1,9 +1,8 @@
 // Checks that the SDK never reports outcome "none" for a call that had an effect.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { connect, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemResponse, VALUES_BY_PATH } from "./fake_cluster.ts";
 
 const REJECTIONS = [
   [401, "unauthorized"],
@@ -14,6 +13,7 @@ const REJECTIONS = [
   [422, "idempotency-key-reused"],
 ];
 const WRITES = {
+  largeSet: (kv) => kv.set("a", VALUES_BY_PATH.get("separately")),
   set: (kv) => kv.set("a", "x"),
   delete: (kv) => kv.delete("a"),
   increment: (kv) => kv.increment("n"),
@@ -26,28 +26,25 @@ const WRITES = {
   },
 };
 
-for (const level of [Level.First, Level.Calls]) {
-  Deno.test(`a rejected retry of a write whose response was lost is unknown at level ${level}`, async () => {
-    const cluster = new FakeCluster();
-    cluster.level = level;
-    const reported = [];
-    await using kv = await cluster.connect({
-      timeoutMs: 60_000,
-      hooks: { onCall: ({ error }) => reported.push(error?.outcome) },
-    });
-    for (const [name, write] of Object.entries(WRITES)) {
-      for (const [status, code] of REJECTIONS) {
-        let attempts = 0;
-        cluster.fate = () => attempts++ === 0 ? "after" : problemResponse(status, code);
-        const error = await assertRejects(() => write(kv), PontoonError);
-        assertEquals([error.code, error.status, error.outcome], [code, status, "unknown"], name);
-      }
-    }
-    assertEquals(new Set(reported), new Set(["unknown"]));
-    cluster.fate = () => problemResponse(401, "unauthorized");
-    assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "none");
+Deno.test("a rejected retry of a write whose response was lost is unknown", async () => {
+  const cluster = new FakeCluster();
+  const reported = [];
+  await using kv = await cluster.connect({
+    timeoutMs: 60_000,
+    hooks: { onCall: ({ error }) => reported.push(error?.outcome) },
   });
-}
+  for (const [name, write] of Object.entries(WRITES)) {
+    for (const [status, code] of REJECTIONS) {
+      let attempts = 0;
+      cluster.fate = () => attempts++ === 0 ? "after" : problemResponse(status, code);
+      const error = await assertRejects(() => write(kv), PontoonError);
+      assertEquals([error.code, error.status, error.outcome], [code, status, "unknown"], name);
+    }
+  }
+  assertEquals(new Set(reported), new Set(["unknown"]));
+  cluster.fate = () => problemResponse(401, "unauthorized");
+  assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "none");
+});
 
 Deno.test("close() waits for every round of a batch", async () => {
   const kv = await new FakeCluster().connect();
@@ -181,10 +178,9 @@ Deno.test("a write that is aborted in flight is unknown, whatever the abort reas
     new PontoonError("lost", { code: "lease-lost", outcome: "none", retryable: true }),
     Object.assign(new Error("another service is down"), { syscall: "connect" }),
   ];
-  for (const level of [Level.First, Level.Calls]) {
+  for (const value of VALUES_BY_PATH.values()) {
     for (const reason of reasons) {
       const cluster = new FakeCluster();
-      cluster.level = level;
       await using kv = await cluster.connect({ timeoutMs: 60_000 });
       const controller = new AbortController();
       const gate = new Gate();
@@ -193,7 +189,7 @@ Deno.test("a write that is aborted in flight is unknown, whatever the abort reas
         return gate.pass();
       };
       const { signal } = controller;
-      const error = await assertRejects(() => kv.set("a", "x", { signal }), PontoonError);
+      const error = await assertRejects(() => kv.set("a", value, { signal }), PontoonError);
       assertEquals(error.outcome, "unknown", reason.message);
       gate.open();
     }
@@ -202,7 +198,7 @@ Deno.test("a write that is aborted in flight is unknown, whatever the abort reas
 
 Deno.test("a batched write is unknown if the resend that status 0 requests is rejected", async () => {
   const cluster = new FakeCluster();
-  cluster.level = Level.Calls;
+  cluster.showsBatches = true;
   await using kv = await cluster.connect({ timeoutMs: 60_000 });
   cluster.fate = ({ target }) =>
     target === "/calls"
@@ -244,9 +240,8 @@ Deno.test("a rejection proves nothing with a custom fetch that wraps Deno's", as
 
 for (const [transport, isBrowser] of [["a browser", true], ["a declared fetch", false]]) {
   Deno.test(`a rejected write is unknown if ${transport} may have resent it`, async () => {
-    for (const level of [Level.First, Level.Calls]) {
+    for (const value of VALUES_BY_PATH.values()) {
       const cluster = new FakeCluster();
-      cluster.level = level;
       if (isBrowser) globalThis.document = {};
       await using kv = await cluster.connect(isBrowser ? {} : { fetchMayResend: true })
         .finally(() => delete globalThis.document);
@@ -255,10 +250,10 @@ for (const [transport, isBrowser] of [["a browser", true], ["a declared fetch", 
       // The first copy would have been rejected in the same way.
       assertEquals(await outcome(() => kv.increment("a")), "none");
       cluster.fate = () => problemResponse(413, "value-too-large");
-      assertEquals(await outcome(() => kv.set("a", "x")), "none");
+      assertEquals(await outcome(() => kv.set("a", value)), "none");
 
       cluster.fate = () => problemResponse(401, "unauthorized");
-      assertEquals(await outcome(() => kv.set("a", "x")), "unknown");
+      assertEquals(await outcome(() => kv.set("a", value)), "unknown");
       assertEquals(await outcome(() => kv.get("a")), "none");
       cluster.fate = () => problemResponse(409, "conflict");
       assertEquals(await outcome(() => kv.admin.drain("n1")), "unknown");

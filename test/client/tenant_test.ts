@@ -3,7 +3,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { PontoonError } from "../../src/client/mod.ts";
 import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
@@ -25,7 +24,7 @@ function clusterWithToken(prefix: string): FakeCluster {
     onRefused() {},
   });
   const cluster = new FakeCluster(1, Object.assign(api, { app: api.appWith(access) }));
-  cluster.level = NEWEST_LEVEL;
+  cluster.showsBatches = true;
   return cluster;
 }
 

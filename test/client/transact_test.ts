@@ -1,7 +1,7 @@
 // Tests `kv.transact` against the HTTP API of a fake cluster: conflicts, deadlines, outcomes and
 // token prefixes. `test/local/e2e/transact_long_test.ts` covers a real node.
 
-import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { connect, PontoonError } from "../../src/client/mod.ts";
 import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
@@ -122,19 +122,6 @@ Deno.test("a failed increment is thrown only if the reads still hold", async () 
     });
   await buy();
   assertEquals([await failureOf(buy()), runs], [["out-of-range", "none"], 3]);
-});
-
-Deno.test("an older node's rejection of a list is reported as a missing feature level", async () => {
-  const cluster = onePartition();
-  await using kv = await cluster.connect(PATIENT);
-  cluster.fate = ({ target }) =>
-    target === "/txn" ? problemResponse(400, "invalid-body") : undefined;
-  const error = await assertRejects(() => kv.transact((tx) => tx.list("p/")), PontoonError);
-  assertEquals([error.code, error.outcome], ["feature-level", "none"]);
-  assertStringIncludes(error.message, "Cannot list keys in a transaction");
-  const readMany = (tx) => Promise.all(Array.from({ length: 129 }, (_, i) => tx.get(`k${i}`)));
-  await assertRejects(() => kv.transact(readMany), PontoonError, "more than 128 keys");
-  assertEquals(await failureOf(kv.transact((tx) => tx.get("k"))), ["invalid-body", "none"]);
 });
 
 Deno.test("a list within a hash tag scans one partition", async () => {

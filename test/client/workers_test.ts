@@ -1,7 +1,6 @@
 // Counts the subrequests of a client in a runtime that looks like Cloudflare's workerd.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { connect } from "../../src/client/mod.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
@@ -10,7 +9,7 @@ const STALE = { consistency: "stale" };
 
 /** Connects as the top level of a Worker does. A request fails if `fails` returns true. */
 async function startIsolate(fails = (_path) => false) {
-  const cluster = Object.assign(new FakeCluster(1), { level: Level.Calls });
+  const cluster = Object.assign(new FakeCluster(1), { showsBatches: true });
   await (await cluster.connect()).close();
   const paths = [];
   const fetch = (url, init) => {

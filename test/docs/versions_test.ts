@@ -16,11 +16,11 @@ Deno.test("the table of feature levels starts with this version", () => {
   assertEquals(RELEASES[0].version, PONTOON_VERSION);
 });
 
-Deno.test("every earlier release has upgrade steps, under its feature level", () => {
+Deno.test("the changelog has a section for every release, with its feature level", () => {
   assert(RELEASES.length > 1);
-  const steps = read("docs/how-to/upgrade-notes.md").replaceAll("(levels ", "(level ");
-  for (const { version, levels } of RELEASES.slice(1)) {
-    assertStringIncludes(steps, `## From ${version} (level ${levels.replace(" or ", " and ")})`);
+  const changelog = read("docs/changelog.md").replaceAll("(levels ", "(level ");
+  for (const { version, levels } of RELEASES) {
+    assertStringIncludes(changelog, `## ${version} (level ${levels.replace(" or ", " and ")})`);
   }
 });
 

@@ -1,9 +1,6 @@
 // Real nodes behind HAProxy never give a lock two holders while they are paused and killed: through a
-// rolling upgrade from 0.4.0 and a rollback, and then also with the SDK of 0.4.0 (invariant:
-// only-waiters-are-removed).
-//
-// The first argument is the number of faults after each restart. With `control` as the second, the
-// nodes and the SDK stay at 0.4.0, which shows that the test can find two holders.
+// rolling upgrade from the last release and a rollback, and then also with its SDK (invariant:
+// only-waiters-are-removed). The argument is the number of faults after each restart.
 
 import { assertEquals } from "@std/assert";
 import { pathToFileURL } from "node:url";
@@ -11,14 +8,13 @@ import { clusterView, TestCluster, type TestNode } from "../../scripts/support/c
 import { freePorts } from "../../scripts/support/ports.ts";
 import { startProxy } from "../../scripts/support/reverse_proxy.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import { Level } from "../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect } from "../../src/client/mod.ts";
-import { buildRelease, commitNamed } from "../support/earlier_version.ts";
+import { buildRelease, earlierCommit } from "../support/earlier_version.ts";
 import { lacks } from "../support/needs.ts";
 
-const RELEASE = commitNamed("2b2d2866");
+const RELEASE = earlierCommit();
 const FAULTS_PER_STEP = Number(Deno.args[0] ?? 0);
-const IS_CONTROL = Deno.args[1] === "control";
 const LOCK_COUNT = 6;
 const HOLD_MS = 1500;
 /** Long enough for the proxy to give a poll up, and for its waiter to get the lock elsewhere. */
@@ -111,8 +107,6 @@ Deno.test({
     );
     const options = { timeoutMs: 60_000, hooks: { log() {} } };
     await using competition = new Competition();
-    const addReleased = (count) =>
-      competition.add("released", () => released.connect(proxy.url, options), count);
 
     async function restart(node: TestNode, checkout: string | undefined): Promise<void> {
       await cluster.kill(node);
@@ -143,10 +137,6 @@ Deno.test({
       }
     }
 
-    if (IS_CONTROL) {
-      await addReleased(3);
-      return await strike(10 * FAULTS_PER_STEP);
-    }
     await competition.add("current", () => connect(proxy.url, options), 3);
     await strike(Math.max(1, FAULTS_PER_STEP));
     await roll(undefined);
@@ -154,8 +144,7 @@ Deno.test({
     await roll(old, rolledBack);
     await strike(1);
     await roll(undefined, rolledBack);
-    // Without an old node, the released SDK is safe too, below the new level as well as at it.
-    await addReleased(1);
+    await competition.add("released", () => released.connect(proxy.url, options), 1);
     await strike(FAULTS_PER_STEP);
     await until("the level is raised", WAIT_MS_MAX, async () => {
       const raise = await fetch(`${proxy.url}/cluster/level`, {
@@ -164,7 +153,7 @@ Deno.test({
         body: JSON.stringify({ action: "raise" }),
       });
       await raise.body?.cancel();
-      return (await clusterView(nodes[0].http))?.featureLevel.level >= Level.Unattended;
+      return (await clusterView(nodes[0].http))?.featureLevel.level === NEWEST_LEVEL;
     });
     await strike(Math.max(2, 4 * FAULTS_PER_STEP));
     console.log(`${faultCount} faults, grants by SDK: ${[...competition.grants].join("; ")}`);

@@ -8,7 +8,12 @@ import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
-import { buildRelease, earlierCommit } from "../support/earlier_version.ts";
+import {
+  buildRelease,
+  commitNamed,
+  earlierCommit,
+  PEER_RELEASES,
+} from "../support/earlier_version.ts";
 import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 60_000;
@@ -68,63 +73,66 @@ async function putOnce(node: TestNode): Promise<{ revision: number; replayed: bo
   return { revision, replayed: response.headers.get("pontoon-replayed") === "true" };
 }
 
-Deno.test({
-  name: `nodes of an earlier version (${commit?.slice(0, 9)}) are replaced one by one`,
-  ignore: commit === undefined,
-  async fn() {
-    const dir = buildRelease(commit!);
-    await using cluster = TestCluster.start({
-      nodes: 3,
-      partitions: PARTITIONS,
-      checkout: dir,
-      flags: ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)],
-    });
-    await cluster.ready(WAIT_MS_MAX);
-    await using kv = await connect(cluster.nodes.map(({ http }) => http));
-    const values = await seed(kv);
-    const { revision } = await putOnce(cluster.nodes[0]);
+for (const { version, commit: name } of PEER_RELEASES) {
+  const commit = commitNamed(name);
+  Deno.test({
+    name: `nodes of ${version} are replaced one by one`,
+    ignore: commit === undefined,
+    async fn() {
+      const dir = buildRelease(commit!);
+      await using cluster = TestCluster.start({
+        nodes: 3,
+        partitions: PARTITIONS,
+        checkout: dir,
+        flags: ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)],
+      });
+      await cluster.ready(WAIT_MS_MAX);
+      await using kv = await connect(cluster.nodes.map(({ http }) => http));
+      const values = await seed(kv);
+      const { revision } = await putOnce(cluster.nodes[0]);
 
-    const read = async () => {
-      for (const node of cluster.nodes) {
-        assertEquals(await putOnce(node), { revision, replayed: true });
-        await using own = await connect(node.http);
-        for (const [key, value] of values) {
-          // `assertEquals` compares bytes one by one, which takes seconds.
-          deepStrictEqual((await own.get(key)).value, value, `${key} through ${node.name}`);
+      const read = async () => {
+        for (const node of cluster.nodes) {
+          assertEquals(await putOnce(node), { revision, replayed: true });
+          await using own = await connect(node.http);
+          for (const [key, value] of values) {
+            // `assertEquals` compares bytes one by one, which takes seconds.
+            deepStrictEqual((await own.get(key)).value, value, `${key} through ${node.name}`);
+          }
         }
-      }
-    };
-    /** Replaces a node under writes, then stops the writes and compares all replicas. */
-    const replace = async (node: TestNode, checkout: string | undefined, wipe = false) => {
-      let stopped = false;
-      const counting = count(kv, () => stopped).finally(() => stopped = true);
-      try {
-        cluster.signal(node, "SIGTERM");
-        assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
-        if (wipe) Deno.removeSync(node.dataDir, { recursive: true });
-        node.checkout = checkout;
-        cluster.spawn(node);
-        await cluster.ready(WAIT_MS_MAX);
-        if (wipe) await settled(cluster);
-      } finally {
-        stopped = true;
-      }
-      for (const counted of await counting) assert(counted > 0);
-      for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
-      await read();
-      await compareStates(cluster.nodes, PARTITIONS, WAIT_MS_MAX);
-    };
+      };
+      /** Replaces a node under writes, then stops the writes and compares all replicas. */
+      const replace = async (node: TestNode, checkout: string | undefined, wipe = false) => {
+        let stopped = false;
+        const counting = count(kv, () => stopped).finally(() => stopped = true);
+        try {
+          cluster.signal(node, "SIGTERM");
+          assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
+          if (wipe) Deno.removeSync(node.dataDir, { recursive: true });
+          node.checkout = checkout;
+          cluster.spawn(node);
+          await cluster.ready(WAIT_MS_MAX);
+          if (wipe) await settled(cluster);
+        } finally {
+          stopped = true;
+        }
+        for (const counted of await counting) assert(counted > 0);
+        for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
+        await read();
+        await compareStates(cluster.nodes, PARTITIONS, WAIT_MS_MAX);
+      };
 
-    const [n1, n2, n3] = cluster.nodes;
-    await read();
-    await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
-    await replace(n2, undefined);
-    await replace(n3, dir, true); // The earlier version recovers from the new one.
-    await replace(n2, dir);
-    await replace(n2, undefined);
-    await replace(n3, undefined);
-  },
-});
+      const [n1, n2, n3] = cluster.nodes;
+      await read();
+      await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
+      await replace(n2, undefined);
+      await replace(n3, dir, true); // The earlier version recovers from the new one.
+      await replace(n2, dir);
+      await replace(n2, undefined);
+      await replace(n3, undefined);
+    },
+  });
+}
 
 /** Counters that every transaction increments together. */
 const LEDGER = Array.from({ length: 8 }, (_, i) => `ledger-${i}`);

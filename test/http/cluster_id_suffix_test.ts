@@ -2,7 +2,6 @@
 // representations, and without a suffix.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { stripClusterIdSuffix, suffixForNewCursors } from "../../src/http/cluster_id_suffix.ts";
 import { failure } from "../../src/node/api/errors.ts";
 import { Api, assertProblem } from "./harness.ts";
@@ -10,10 +9,9 @@ import { Api, assertProblem } from "./harness.ts";
 const ZSTD = { "accept-encoding": "zstd" };
 
 /** Creates a cluster with the given ID and feature level, and with the keys `a` and `b`. */
-async function clusterOf(id: string, level: number = Level.ClusterIdSuffixes): Promise<Api> {
+async function clusterOf(id: string): Promise<Api> {
   const api = new Api();
   api.node.clusterId = id.repeat(32);
-  api.node.level = level;
   await api.put("/key/a", "v");
   await api.put("/key/b", "v");
   return api;
@@ -29,10 +27,11 @@ Deno.test("a cursor is accepted by its own cluster and rejected by another", () 
 
 Deno.test("scans and watches reject another cluster's cursors, and accept their own and unsuffixed ones", async () => {
   const [ours, theirs] = [await clusterOf("a"), await clusterOf("b")];
-  const old = await clusterOf("c", Level.First);
-  for (const [api, isOurs] of [[ours, true], [theirs, false], [old, true]] as const) {
-    const { cursor, watchCursor } = (await api.get("/keys?limit=1")).json;
-    assertEquals([cursor.includes("."), watchCursor.includes(".")], [api !== old, api !== old]);
+  for (const [api, hasSuffix] of [[ours, true], [theirs, true], [theirs, false]] as const) {
+    const page = (await api.get("/keys?limit=1")).json;
+    const [cursor, watchCursor] = [page.cursor, page.watchCursor]
+      .map((text) => hasSuffix ? text : text.split(".")[0]);
+    const isOurs = api === ours || !hasSuffix;
     const next = await ours.get(`/keys?limit=1&cursor=${cursor}`);
     const watch = await ours.app.fetch(
       new Request(`http://127.0.0.1/watch?prefix=&after=${watchCursor}`),
@@ -85,8 +84,8 @@ Deno.test("a node that has not joined a cluster yet rejects cursors and ETags wi
   assertProblem(await joining.put("/key/a", "w", { "if-match": etag }), "no-leader");
 });
 
-Deno.test("a node without a map adds no suffix, and an empty cursor may have one", () => {
-  const service = { clusterId: "0123456789", dataPartitions: () => [], levelOf: () => Infinity };
-  assertEquals(suffixForNewCursors(service), "");
+Deno.test("a node without a cluster adds no suffix, and an empty cursor may have one", () => {
+  const service = { clusterId: "0123456789" };
+  assertEquals(suffixForNewCursors({ clusterId: "" }), "");
   assertEquals(stripClusterIdSuffix(".01234567", service), "");
 });

@@ -75,13 +75,12 @@ Deno.test("a malformed condition is rejected, never ignored", async () => {
 
 Deno.test("a read with a matching If-None-Match returns 304 without a body", async () => {
   const api = new Api();
-  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "1");
   for (const header of ['"1"', "*", 'W/"1"', '"x", "1"', '"0","1"']) {
     for (const method of ["GET", "HEAD"]) {
       const response = await api.call(method, "/key/a", { headers: { "if-none-match": header } });
       assertEquals([header, response.status, response.text], [header, 304, ""]);
-      assertEquals(response.headers.get("etag"), '"1"');
+      assertEquals(response.headers.get("etag"), method === "GET" ? '"1.json.01234567"' : '"1"');
       assertEquals(response.headers.get("vary"), "Accept, Accept-Encoding");
       assertEquals(response.headers.get("pontoon-applied"), "1");
     }

@@ -1,7 +1,6 @@
 // Table-driven assertions and small fakes for tests that call one part of the HTTP API directly.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { hashTag } from "../../src/base/slot.ts";
 import { RequestError } from "../../src/http/problem.ts";
 import { BodyReader } from "../../src/http/request_body.ts";
@@ -120,13 +119,11 @@ export function createSlices(isOver) {
 export function createService(members = {}) {
   const service = {
     calls: [],
-    level: NEWEST_LEVEL,
     partitions: [1, 2],
     clusterId: "0123456789abcdef",
     valueSizeBytesMax: 1024 * 1024,
     partitionOf: (key) => (hashTag(key) ?? key).startsWith("far") ? 2 : 1,
     dataPartitions: () => service.partitions,
-    levelOf: () => service.level,
   };
   for (const [name, member] of Object.entries(members)) {
     service[name] = typeof member !== "function" ? member : (...args) => {

@@ -125,7 +125,6 @@ Deno.test("text is returned as a string, and other bytes as base64", async () =>
 
 Deno.test("Accept selects JSON or raw bytes", async () => {
   const api = new Api();
-  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "v");
   const bare: readonly (readonly [string | undefined, boolean])[] = [
     [undefined, false],
@@ -147,7 +146,7 @@ Deno.test("Accept selects JSON or raw bytes", async () => {
     const response = await api.get("/key/a", accept === undefined ? {} : { accept });
     assertEquals([accept, response.text === "v"], [accept, isBare]);
     assertEquals(response.headers.get("vary"), "Accept, Accept-Encoding");
-    assertEquals(response.headers.get("etag"), '"1"');
+    assertEquals(response.headers.get("etag"), isBare ? '"1"' : '"1.json.01234567"');
   }
   const forced = await api.get("/key/a?raw", { accept: "application/json" });
   assertEquals([forced.text, forced.headers.get("content-type")], ["v", TEXT]);
@@ -156,7 +155,6 @@ Deno.test("Accept selects JSON or raw bytes", async () => {
 
 Deno.test("HEAD has the headers of GET and no body", async () => {
   const api = new Api();
-  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "v");
   for (const target of ["/key/a", "/key/a?raw", "/key/b", "/key/%zz", "/key/a?consistency=stale"]) {
     const get = await api.get(target);
@@ -165,6 +163,8 @@ Deno.test("HEAD has the headers of GET and no body", async () => {
     const length = head.headers.get("content-length");
     assertEquals(length, String(get.bytes.length));
     head.headers.delete("content-length");
+    // Only the tag of a body names its form.
+    for (const { headers } of [head, get]) headers.delete("etag");
     assertEquals([...head.headers], [...get.headers]);
   }
 });

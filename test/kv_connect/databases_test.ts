@@ -1,7 +1,6 @@
 // Tests how reads and atomic writes become requests to the node, and how generations are resolved.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { KV_CONNECT_ATTEMPTS_MAX } from "../../src/base/limits.ts";
 import { deserializeV8 } from "../../src/deno_kv_data/v8_value.ts";
@@ -157,13 +156,10 @@ Deno.test("a read that times out may be retried, and a write may not", async () 
   await assertFails(databases.write(DB, atomic([])), 409, "unknown");
 });
 
-Deno.test("an expiry is a wall-clock time from level Progress", async () => {
-  for (const [level, kind] of [[Level.Unattended, "at"], [Level.Progress, "wall"]]) {
-    const { node, databases } = setUp();
-    node.level = level;
-    await databases.write(DB, atomic([mutation(MutationType.Set, { expiresAtMs: 5000 })]));
-    assertEquals(node.writes.at(-1).command.then[0].expiry, { kind, timeMs: 5000 });
-  }
+Deno.test("an expiry is a wall-clock time", async () => {
+  const { node, databases } = setUp();
+  await databases.write(DB, atomic([mutation(MutationType.Set, { expiresAtMs: 5000 })]));
+  assertEquals(node.writes.at(-1).command.then[0].expiry, { kind: "wall", timeMs: 5000 });
 });
 
 Deno.test("a write is accepted at each limit, and rejected beyond it", async () => {

@@ -1,7 +1,5 @@
 // A scripted node for the tests of the KV Connect frontend.
 
-import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-
 export const GENERATION_KEY = "{deno/db}!";
 
 /** Returns the result of a transaction whose comparisons failed, given what its gets found. */
@@ -22,7 +20,6 @@ export class ScriptedNode {
   stopListeners = new Set();
   releaseCount = 0;
   hashCount = 0;
-  level = NEWEST_LEVEL;
 
   constructor() {
     this.setGeneration("3 c");
@@ -50,10 +47,6 @@ export class ScriptedNode {
 
   partitionOf() {
     return 7;
-  }
-
-  levelOf() {
-    return this.level;
   }
 
   readMany(partition, query, options) {

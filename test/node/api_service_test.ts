@@ -1,15 +1,9 @@
 // Tests of the facade that the frontends call: what it rejects, and where it sends each request.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../../src/base/limits.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { ApiService } from "../../src/node/api_service.ts";
-import {
-  DISK_FULL,
-  failure,
-  featureLevelError,
-  unknownPartition,
-} from "../../src/node/api/errors.ts";
+import { DISK_FULL, failure, unknownPartition } from "../../src/node/api/errors.ts";
 import { NodeMetrics } from "../../src/node/metrics.ts";
 import * as READ_KINDS from "../../src/node/routing/read_kinds.ts";
 import { decodeEnvelope, RESERVATION_ID_MIN } from "../../src/store/entries/envelope.ts";
@@ -180,11 +174,10 @@ Deno.test("a reserved commit with an unknown outcome is resent only with idempot
   }
 });
 
-Deno.test("a command that a log entry or the feature level cannot hold is not sent", async () => {
-  const { api, writes } = createApi({ level: Level.First });
+Deno.test("a command that a log entry cannot hold is not sent", async () => {
+  const { api, writes } = createApi();
   const tooLong = await api.write({ ...DELETE, key: "k".repeat(70_000) }, undefined, OPTIONS);
-  const tooNew = await api.clear(1, "a", "b", undefined, OPTIONS);
-  assertEquals([tooLong.code, tooLong.outcome, tooNew.code], ["conflict", "none", "feature-level"]);
+  assertEquals([tooLong.code, tooLong.outcome], ["conflict", "none"]);
   assertThrows(
     () => api.write({ ...createPut(1), value: undefined }, undefined, OPTIONS),
     TypeError,
@@ -216,12 +209,10 @@ Deno.test("abandon() sums the aborted prepares of all other partitions", async (
   assertEquals(await api.abandon(2, OPTIONS), FAILURE);
 });
 
-Deno.test("revisions are raised everywhere, given a map and the feature level", async () => {
+Deno.test("revisions are raised everywhere, given a map", async () => {
   const raise = (options) => createApi(options).api.raiseRevisions(500, OPTIONS);
-  const level = Level.RevisionFloor;
   assertEquals((await raise({ hasMap: false })).code, "unavailable");
-  assertEquals(await raise({ level: level - 1 }), featureLevelError(level, level - 1));
-  assertEquals(await raise({ level }), { ok: true });
+  assertEquals(await raise({}), { ok: true });
 });
 
 Deno.test("a command for several partitions has no effect only if all reject it", async () => {
@@ -269,60 +260,6 @@ Deno.test("a read of a snapshot goes to the leader even in local-reads mode", as
     assertEquals(await READS[kind][0](api, LOCAL_READS, { snapshotId: "cut" }), FROM_LEADER);
     assertEquals(calls, []);
   }
-});
-
-Deno.test("items are read as a whole record below the level of large collections", async () => {
-  for (const [offset, kind] of [[-1, "RECORD"], [0, "ITEMS"]]) {
-    const { api, reads } = createApi({ level: Level.LargeCollections + offset });
-    await api.readItems({ key: NEAR }, OPTIONS);
-    assertEquals(reads[0][0], kind);
-  }
-});
-
-Deno.test("a multi-key read sends only the options that the feature level defines", async () => {
-  const failFast = { ...OPTIONS, failFastOnLock: true };
-  const rows = [
-    [Level.BatchedTransactions - 1, {}, failFast, {}],
-    [Level.BatchedTransactions, {}, failFast, { failsFast: true }],
-    [Level.BatchedTransactions, {}, OPTIONS, {}],
-    [Level.Tiering - 1, { ignoresValues: true }, OPTIONS, { ignoresValues: false }],
-    [Level.Tiering, { ignoresValues: true }, OPTIONS, { ignoresValues: true }],
-    [Level.Reservations, { snapshotId: "cut" }, OPTIONS, { snapshotId: "cut" }],
-    [Level.ExtendedTxn, {}, OPTIONS, {}],
-  ];
-  const query = { keys: [NEAR], ranges: [] };
-  for (const [level, asked, options, sent] of rows) {
-    const { api, reads } = createApi({ level });
-    await api.readMany(1, { ...query, ...asked }, options);
-    assertEquals(reads, [["READ_MANY", 1, { ...query, ...sent }, options]]);
-  }
-  const level = Level.Reservations - 1;
-  const pinned = createApi({ level }).api.readMany(1, { ...query, snapshotId: "cut" }, OPTIONS);
-  assertEquals(await pinned, featureLevelError(Level.Reservations, level));
-});
-
-Deno.test("an older leader is asked for keys with a read or a read-only transaction", async () => {
-  const level = Level.ExtendedTxn - 1;
-  const { api, state, reads, writes } = createApi({ level });
-  const read = (count, ranges = []) =>
-    api.readMany(1, { keys: Array(count).fill(NEAR), ranges }, OPTIONS);
-  const { record } = FROM_LEADER;
-  assertEquals(await read(1), { ...FROM_LEADER, records: [record], ranges: [] });
-  const results = [{ kind: "get", revision: 9, record }, { kind: "get", revision: 0 }];
-  state.onWrite = () => createWritten({ kind: "txn", results });
-  assertEquals(await read(2), { ok: true, ...READ_AT, records: [record, undefined], ranges: [] });
-  assertEquals((await read(TXN_OPERATIONS_MAX_FORMAT_1)).ok, true);
-  for (const query of [[0], [TXN_OPERATIONS_MAX_FORMAT_1 + 1], [1, [{}]]]) {
-    assertEquals(await read(...query), featureLevelError(Level.ExtendedTxn, level));
-  }
-  assertEquals([reads.length, writes.length], [1, 2]);
-
-  Object.assign(state, { onRead: () => FAILURE, onWrite: () => LOST });
-  assertEquals(await read(1), FAILURE);
-  assertEquals(await read(2), { ...LOST, code: "unavailable", outcome: "none" });
-  state.route = "local";
-  await read(2);
-  assertEquals(reads.at(-1)[0], "READ_MANY");
 });
 
 Deno.test("keys that keep changing are read under locks", async () => {

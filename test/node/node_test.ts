@@ -1,7 +1,7 @@
 // Tests of how a node connects its components: maps, links, startup, readiness and the stop.
 
 import { assertEquals } from "@std/assert";
-import { NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { NEWEST_LEVEL, SERVING_FLOOR } from "../../src/base/levels.ts";
 import { NodeMetadataStore } from "../../src/node/cluster/membership/node_metadata.ts";
 import { NodeMetrics } from "../../src/node/metrics.ts";
 import { Node } from "../../src/node/node.ts";
@@ -158,9 +158,11 @@ Deno.test("only a read replica pauses for a full disk", async () => {
 
 Deno.test("a node offers only the protocol versions that it is configured with", async () => {
   const world = createWorld();
-  const config = { protocol: { oldest: 1, newest: 7 } };
+  const config = { protocol: { oldest: SERVING_FLOOR, newest: SERVING_FLOOR } };
   const [a, b] = [await createNode("a", { world, config }), await createNode("b", { world })];
-  for (const { node } of [a, b]) node.topology.offer(createMap(["ab", "ab"], { level: 3 }));
+  for (const { node } of [a, b]) {
+    node.topology.offer(createMap(["ab", "ab"], { level: SERVING_FLOOR }));
+  }
   await world.scheduler.runFor(500);
-  assertEquals(a.node.transport.versionOf(B), 7);
+  assertEquals(a.node.transport.versionOf(B), SERVING_FLOOR);
 });

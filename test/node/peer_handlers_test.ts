@@ -1,7 +1,7 @@
 // Tests of the handlers for requests from other nodes.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { NOT_LEADER } from "../../src/node/api/errors.ts";
 import { encodeMultiPageRequest, encodePageRequest } from "../../src/node/peer/page_codec.ts";
 import {
@@ -130,7 +130,7 @@ Deno.test("a request for a partition that is not led here names its leader", asy
   assertEquals([await ask(pages), calls], [NOT_LEADER, []]);
 });
 
-Deno.test("a response is binary from the level of forwarded read votes on", async () => {
+Deno.test("the responses to writes and to reads of one key are binary", async () => {
   const { state, send } = createNode();
   const batch = { ok: true, count: 1, at: () => WRITTEN };
   const rows = [
@@ -139,11 +139,9 @@ Deno.test("a response is binary from the level of forwarded read votes on", asyn
     [encodeReadRequest(LED, "k"), FOUND, 0x83, (bytes) => decodeReadResponse(bytes).timeMs, 5000],
   ];
   for (const [request, result, tag, decode, decoded] of rows) {
-    for (const isOlder of [false, true]) {
-      Object.assign(state, { result, version: Level.ForwardedReadVotes - Number(isOlder) });
-      const bytes = await send(request);
-      assertEquals([bytes[0], decode(bytes)], [isOlder ? 0 : tag, decoded]);
-    }
+    state.result = result;
+    const bytes = await send(request);
+    assertEquals([bytes[0], decode(bytes)], [tag, decoded]);
   }
 });
 
@@ -175,20 +173,6 @@ Deno.test("bytes that are not a command or a batch of single-key writes are not 
     assertEquals([code, outcome], ["conflict", "none"]);
   }
   assertEquals(calls, []);
-});
-
-Deno.test("full memory is reported as overload only at the first feature level", async () => {
-  const { hosted, state, ask } = createNode();
-  const rows = [
-    [Level.First, "memory-full", "overloaded"],
-    [Level.First, "disk-full", "disk-full"],
-    [Level.Levels, "memory-full", "memory-full"],
-  ];
-  for (const [level, code, reported] of rows) {
-    hosted[0].data.level = level;
-    state.result = { ...FAILURE, code };
-    assertEquals(await ask(encodeWrite(LED)), { ...FAILURE, code: reported });
-  }
 });
 
 Deno.test("a read carries the sender's vote, and a write cannot", async () => {

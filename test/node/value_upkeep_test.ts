@@ -1,7 +1,6 @@
 // Tests of the repair of values from peers, and of the collection of value files.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { VALUE_REPAIRS_SERVED_MAX } from "../../src/base/limits.ts";
 import { PeerRepair } from "../../src/node/hosting/tiering/peer_repair.ts";
 import { encodeValueResponse } from "../../src/node/peer/value_codec.ts";
@@ -9,20 +8,15 @@ import { responded } from "./doubles.ts";
 
 const QUERY = { partition: 0, key: "k", revision: 5 };
 
-Deno.test("a repair asks connected peers first, once the map allows tiering", async () => {
-  const rows = [
-    [Level.Tiering, 0, "cb"],
-    [Level.Tiering, 1, ""],
-    [Level.Tiering - 1, 0, ""],
-  ] as const;
-  for (const [level, partition, expected] of rows) {
+Deno.test("a repair asks connected peers first, if the map has the partition", async () => {
+  for (const [partition, expected] of [[0, "cb"], [1, ""]]) {
     const asked: string[] = [];
     const replicas = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
     const transport = {
       isConnected: (nodeId: string) => nodeId === "c",
       request: (nodeId: string) => (asked.push(nodeId), { kind: "not-sent" }),
     };
-    const topology = { map: { level, partitions: [{ replicas }] } };
+    const topology = { map: { partitions: [{ replicas }] } };
     const repair = new PeerRepair({ nodeId: "a", topology, transport } as never);
     assertEquals(
       [await repair.fetch(partition, QUERY as never), asked.join("")],
@@ -60,7 +54,7 @@ Deno.test("a value is lost only if every peer has responded that it lacks the va
   ];
   for (const [supplied, expected] of rows) {
     const replicas = ["b", "c"].map((nodeId) => ({ nodeId }));
-    const topology = { map: { level: Level.Tiering, partitions: [{ replicas }] } };
+    const topology = { map: { partitions: [{ replicas }] } };
     const request = () => responded(encodeValueResponse(QUERY, supplied.shift()));
     const repair = new PeerRepair({ topology, transport: { request, isConnected: () => true } });
     assertEquals(await repair.fetch(0, QUERY), expected);

@@ -10,7 +10,6 @@ import {
   moveBlocker,
   planMoves,
 } from "../../src/partition/mod.ts";
-import { requiredLevel } from "../../src/partition/commands.ts";
 import { scale } from "../support/scale.ts";
 import { createCluster, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
 
@@ -132,12 +131,6 @@ Deno.test("an optional move is cancelled beside a missing voter, but an operator
     assertEquals(isCancelled(command), !command.remove.includes(replicaId));
     assertEquals([moveBlocker(map, requested, status), isCancelled(requested)], [undefined, false]);
   }
-});
-
-Deno.test("moves need no new format before the feature level is raised", () => {
-  const map = { ...join(createCluster(3, 4), 4), level: Level.Unattended };
-  const levels = planMoves(map, ALL_HEALTHY).steps.map(({ command }) => requiredLevel(command));
-  assertEquals(levels, Array(3).fill(Level.First));
 });
 
 Deno.test("a new member gets its share of groups with one or two voters at once", () => {

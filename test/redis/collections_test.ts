@@ -2,8 +2,6 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import * as fc from "fast-check";
-import { Level } from "../../src/base/levels.ts";
-import { Store } from "../../src/store/mod.ts";
 import {
   bytesFromLatin1,
   latin1FromBytes,
@@ -76,7 +74,6 @@ Deno.test("documents written through other frontends are decoded by their collec
 
 Deno.test("an inline collection is one value whose content type identifies its Redis type", async () => {
   await using test = await TestRedisServer.open();
-  test.node.store.replace(new Store(undefined, test.node.level).freeze());
   const client = await test.client();
   await client.call("HSET", "h", "name", "ann", "city", "Köln");
   const record = test.node.store.get("h")!;
@@ -110,26 +107,6 @@ Deno.test("concurrent updates to one collection are not lost", async () => {
     const own = list.filter((one) => one.startsWith(`${i}:`));
     assertEquals(own, Array.from({ length: 50 }, (_, n) => `${i}:${n}`));
   }
-});
-
-Deno.test("before large collections are enabled, an oversized write fails without affecting its batch", async () => {
-  await using test = await TestRedisServer.openUnhurried();
-  test.node.level = Level.Calls;
-  const client = await test.client();
-  const long = "x".repeat(600_000);
-  const replies = await client.pipeline([
-    ["RPUSH", "l", long],
-    ["RPUSH", "l", long],
-    ["RPUSH", "l", "short"],
-    ["HSET", "h", "a", "1"],
-  ]);
-  const shown = replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
-  assertEquals(shown, [
-    1,
-    "ERR the value would exceed the cluster's size limit; nothing was done",
-    2,
-    1,
-  ]);
 });
 
 Deno.test("a transaction reads its own writes to a collection and preserves the TTL", async () => {

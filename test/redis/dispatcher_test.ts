@@ -1,8 +1,6 @@
 // Tests how the dispatcher routes, authorizes and attributes a client's commands.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
-import { TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { OPEN_ACCESS } from "./open_access.ts";
 import { CROSS_PARTITION_ID } from "../../src/redis/keyspace/cross_partition.ts";
 import { failureOf } from "../http/fake_node.ts";
@@ -137,36 +135,15 @@ Deno.test("a client's keys are confined to its token, and a revocation stops a l
   );
 });
 
-Deno.test("a request that removes data marks its values as draining from that feature level on", async () => {
-  for (
-    const [level, isDraining, isOutgrowing] of [
-      [Level.Reservations - 1],
-      [Level.Reservations, true],
-      [Level.Defaults, true, true],
-    ]
-  ) {
-    const { context, node } = await openContext();
-    node.level = level;
-    node.applyAlone(put({ key: "old" }));
-    const result = { ...put(), value: new Uint8Array(10_000) };
-    await context.dispatcher.speculate(
-      createClientWith(),
-      7,
-      toCommand("k", (txn) => txn.run({ operations: [result, remove("old")], reply: () => 1 })),
-    );
-    assertEquals(node.writes[0].command.then[0].isDraining, isDraining);
-    assertEquals(node.writes[0].command.then[0].isOutgrowing, isOutgrowing);
-  }
-});
-
-Deno.test("the limits of a cross-partition transaction follow the lowest feature level", async () => {
+Deno.test("a request that removes data marks its values as draining", async () => {
   const { context, node } = await openContext();
-  node.levelOf = (partition) => partition === 8 ? Level.First : Level.Reservations;
-  const operations = Array(TXN_OPERATIONS_MAX + 1).fill(remove());
-  assertEquals(
-    [7, CROSS_PARTITION_ID].map((partition) =>
-      context.dispatcher.checkEntryLimits(partition, operations) === undefined
-    ),
-    [true, false],
+  node.applyAlone(put({ key: "old" }));
+  const result = { ...put(), value: new Uint8Array(10_000) };
+  await context.dispatcher.speculate(
+    createClientWith(),
+    7,
+    toCommand("k", (txn) => txn.run({ operations: [result, remove("old")], reply: () => 1 })),
   );
+  assertEquals(node.writes[0].command.then[0].isDraining, true);
+  assertEquals(node.writes[0].command.then[0].isOutgrowing, true);
 });

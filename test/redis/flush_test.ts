@@ -1,7 +1,6 @@
 // Tests the deletion of a partition's keys for a flush.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { RequestOutcome } from "../../src/node/api/request_outcome.ts";
 import { Flusher } from "../../src/redis/flush.ts";
 import { failureOf } from "../http/fake_node.ts";
@@ -30,8 +29,8 @@ Deno.test("a failure stops a flush, which may have had an effect only if a write
   ) {
     assertEquals(
       await flush({
-        levelOf: () => Level.First,
         scanPage: asyncSpy(found),
+        clear: asyncSpy({ ok: true, applied: { result: { kind: "idempotency-table-full" } } }),
         write: asyncSpy(written),
       }),
       expected,
@@ -53,7 +52,6 @@ Deno.test("a flush waits for its deletion until that ends, or stays at one locke
     ]
   ) {
     const service = {
-      levelOf: () => Level.Leases,
       scanPage: asyncSpy({ ok: true, records: [record("k")] }),
       write: asyncSpy({ ok: true, applied: {} }),
       clear: () => Promise.resolve(responses.shift()),
@@ -66,7 +64,6 @@ Deno.test("a flush stops waiting when its client has left", async () => {
   const responses = [failureOf("timeout", "unknown"), failureOf("no-leader")];
   let sentCount = 0;
   const service = {
-    levelOf: () => Level.Leases,
     scanPage: asyncSpy({ ok: true, records: [record("k")] }),
     clear: () => Promise.resolve(responses[sentCount++]),
   };

@@ -1,7 +1,6 @@
 // Tests large collections, which are stored item by item and must behave like inline collections.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import type { RedisServerOptions } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SeededRandom } from "../sim/world/random.ts";
@@ -17,7 +16,6 @@ async function opened(
   options: Partial<RedisServerOptions> = {},
 ): Promise<TestRedisServer> {
   const test = await TestRedisServer.open({ requestTimeoutMs: 60_000, ...options });
-  test.node.level = Level.LargeCollections;
   test.door.encodings.set("structure-max-document-bytes", String(documentBytes));
   return test;
 }

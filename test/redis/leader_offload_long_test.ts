@@ -1,7 +1,6 @@
 // Tests how a follower offloads the commands on contended keys to the leader.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { REDIS_CONTENDED_MS } from "../../src/base/limits.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { replies } from "./client.ts";
@@ -83,14 +82,6 @@ Deno.test("a command that waits for its turn at the leader returns to its node, 
   assertEquals(await client.call("LLEN", "l"), 1);
 });
 
-Deno.test("a follower offloads nothing while the leader may run an older release", async () => {
-  await using test = await openContended();
-  test.leader.node.level = Level.MultiPartitionScans;
-  await test.follower.contend(test.client, "contended");
-  assertEquals(await test.client.call("RPUSH", "contended", "b"), 3);
-  assertEquals(test.follower.sentCount, 0);
-});
-
 Deno.test("a pipeline travels whole, and keeps its sequence", async () => {
   await using test = await openContended();
   const { follower, client } = test;
@@ -135,19 +126,6 @@ Deno.test("a command runs once and gets its reply, whether its request or its re
   }
 });
 
-Deno.test("without receipts, a lost response is unknown, and stops only that connection's pipeline", async () => {
-  await using test = await openContended();
-  const { leader, follower, client } = test;
-  leader.node.level = Level.Progress;
-  follower.transport = async (deliver) => {
-    const response = await deliver();
-    return follower.sentCount === 1 ? failureOf("unavailable", "unknown") : response;
-  };
-  const pushes = await client.pipeline([["RPUSH", "l", "a"], ["RPUSH", "l", "b"], ["DEL", "l"]]);
-  assertEquals(codes(pushes), ["UNKNOWN", "UNKNOWN", "TRYAGAIN"]);
-  assertEquals(await client.call("LRANGE", "l", 0, -1), ["a", "b"]);
-});
-
 Deno.test("a pipeline goes to the leader in one message, and each command has its own reply", async () => {
   await using test = await openContended();
   const { leader, follower, client } = test;
@@ -187,13 +165,6 @@ Deno.test("no offloaded command runs again after an unknown outcome at the leade
   };
   const pushes = await client.pipeline([["RPUSH", "l", "a"], ["RPUSH", "l", "b"]]);
   assertEquals([codes(pushes), await client.call("LLEN", "l")], [[1, 2], 2]);
-});
-
-Deno.test("commands go one at a time to a leader that may not know pipelines", async () => {
-  await using test = await openContended();
-  test.leader.node.level = Level.OneCluster;
-  assertEquals(await replies(test.client, "rpush l a", "lpop l"), [1, "a"]);
-  assertEquals(test.follower.sentCount, 2);
 });
 
 Deno.test("commands run locally if the leader's node has no Redis frontend", async () => {

@@ -1,7 +1,6 @@
 // Tests that Redis requests finish although they are long or contended, without failing others.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import {
   REDIS_LONG_GRACE_MS,
   REDIS_LONG_REQUESTS_MAX,
@@ -314,20 +313,6 @@ Deno.test("a transaction that only writes has no comparisons", async () => {
     assertEquals(all.at(-1), times(count, (i) => i < 2 ? 1 : 0));
   }
   assertEquals(compared, [0, 0]);
-});
-
-Deno.test("a request writes at most 4,000 keys while a replica may run an older release", async () => {
-  await using test = await TestRedisServer.open();
-  test.node.level = Level.Reservations - 1;
-  const client = await test.client();
-  const script = "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, 1) end";
-  await assertRejects(
-    () => client.call("EVAL", script, 0, 4001),
-    ServerError,
-    "at most 4000 until",
-  );
-  await client.call("EVAL", script, 0, 4000);
-  assertEquals(await client.call("DBSIZE"), 4000);
 });
 
 Deno.test("a script follows a chain of keys on other nodes without restarting for each", async () => {

@@ -2,8 +2,6 @@
 // Redis 8.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
-import { plain } from "./comparable_replies.ts";
 import { defineExchanges } from "./exchanges.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -69,21 +67,6 @@ Deno.test(defineExchanges("HGETDEL, NOVALUES and WITHSCORE work in any database"
   ["ZRANK z a WITHSCORES", SYNTAX],
   ["ZRANK z a WITHSCORE x", "error: ERR wrong number of arguments for 'zrank' command"],
 ]));
-
-Deno.test("a command that an older node lacks is rejected until the level is raised", async () => {
-  await using test = await TestRedisServer.openUnhurried();
-  test.node.level = Level.Unattended;
-  const client = await test.client();
-  const requests = "GEOADD g 1 1 m,DUMP k,SET k v IFNE x,ZRANK z m WITHSCORE,HSCAN h 0 NOVALUES," +
-    "DELEX k,MSETEX 1 k v,HGETDEL h FIELDS 1 f,FCALL f 0,FUNCTION LOAD x," +
-    "EVAL return(redis.call(unpack(ARGV))) 0 DELEX k";
-  for (const request of requests.split(",")) {
-    const [reply] = await client.pipeline([request.split(" ")]);
-    assertMatch(String(plain(reply)), /^error: ERR the command needs feature level 27/, request);
-  }
-  const released = [["FUNCTION", "LIST"], ["FUNCTION", "FLUSH"], ["ZRANK", "z", "m"], ["DBSIZE"]];
-  assertEquals(await client.pipeline(released), [[], "OK", null, 0]);
-});
 
 Deno.test("monitoring tools find their commands and counts of errors", async () => {
   await using test = await TestRedisServer.openUnhurried();

@@ -1,6 +1,5 @@
 // Tests the JSON document that stores an inline stream: entry IDs, format and partial updates.
 
-import { Level } from "../../src/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import * as fc from "fast-check";
 import { bytesFromLatin1, latin1FromBytes, utf8TextOrUndefined } from "../../src/base/bytes.ts";
@@ -153,8 +152,8 @@ Deno.test("a malformed stream document is rejected and left unchanged", async ()
 
 Deno.test("an update to a large stream document is written as a splice", async () => {
   await using test = await TestRedisServer.open();
-  test.node.level = Level.Calls; // At later levels, the stream would be a large collection.
   const client = await test.client();
+  await client.call("CONFIG", "SET", "structure-max-document-bytes", 1_000_000);
   await client.pipeline(
     Array.from({ length: 500 }, (_, i) => ["XADD", "s", `${i + 1}-0`, "name", "x".repeat(20)]),
   );

@@ -20,6 +20,8 @@ export const RELEASES = [
   { version: "0.9.0", commit: "d0ef3d43" },
   { version: "0.10.0", commit: "c6718c3f" },
 ];
+/** The releases whose nodes, SDK and tools work with this one. */
+export const PEER_RELEASES = RELEASES.slice(RELEASES.findIndex((one) => one.version === "0.9.0"));
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {

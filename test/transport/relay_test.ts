@@ -1,7 +1,6 @@
 // Tests links that run through a third node while the direct path is broken.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
 import { dialThrough } from "../../src/transport/relay.ts";
 import { scale } from "../support/scale.ts";
 import { TestBench, type TestNode } from "./harness.ts";
@@ -103,21 +102,6 @@ Deno.test("a path has at most one relay", async () => {
   bench.network.partition(["b"], ["d"]);
   await bench.scheduler.runFor(8000);
   assertEquals(["b", "c", "d"].map((to) => pathOf(a, to)), ["direct", "relayed", "down"]);
-});
-
-Deno.test("an older node can be reached through a relay, but is sent no new frame", async () => {
-  const protocol = { oldest: 1, newest: Level.Tiering };
-  for (const old of ["b", "c"]) {
-    const bench = new TestBench(1);
-    const nodes = [];
-    for (const name of "abc") nodes.push(await bench.node(name, name === old ? { protocol } : {}));
-    bench.introduce(nodes);
-    await bench.linked(nodes);
-    bench.network.blackhole("a", "b");
-    await bench.scheduler.runFor(6000);
-    assertEquals(pathOf(nodes[0], "b"), old === "b" ? "relayed" : "down");
-    assertEquals(nodes.find(({ name }) => name === old)!.transport.brokenLinksOf("a"), undefined);
-  }
 });
 
 Deno.test("a node relays only between members", async () => {

@@ -37,19 +37,6 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     replacement: "encodeCall(headers && request, ",
   },
   {
-    name: "retry-by-the-newest-map",
-    breaks: "a retry is the same request, even if the cluster map has changed",
-    seenIn: "a write applied during a feature level raise, whose retry gets 422",
-    recipe: sdk("unbatched"),
-    file: "src/client/calls/call_executor.ts",
-    target: "      isQuick,\n",
-    replacement: `
-      get isQuick() {
-        return routing.takesCalls;
-      },
-`,
-  },
-  {
     name: "open-writes-acknowledged",
     breaks: "a write takes effect at most once",
     seenIn: "a client that acknowledges all earlier sequence numbers, even those in flight",
@@ -85,15 +72,6 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     target: "quickFingerprint(digest, putIdentity(command), command.value)",
     replacement:
       'quickFingerprint(digest, { ...putIdentity(command), route: "/calls" }, command.value)',
-  },
-  {
-    name: "lines-before-their-level",
-    breaks: "batches and new fingerprints are sent only when every node supports them",
-    seenIn: "a retry sent to an older node, which cannot recognize it",
-    recipe: sdk("required"),
-    file: "src/client/calls/routing.ts",
-    target: "return this.#level >= Level.Calls;",
-    replacement: "return this.#level >= Level.Leases;",
   },
   {
     name: "line-for-all-roles",

@@ -4,7 +4,6 @@ import type { Mutant } from "../types.ts";
 
 const VOTES = "deno test -A --no-check test/store/participant_test.ts";
 const BINDING = "deno test -A --no-check test/store/binding_votes_test.ts";
-const PARTICIPANT = "deno test -A --no-check test/node/serving/txn_participant_test.ts";
 const COORDINATOR = "deno test -A --no-check test/node/txn/txn_coordinator_test.ts";
 const OPTIMISTIC_READ = "deno test -A --no-check test/node/txn/optimistic_read_test.ts";
 const CONSISTENT_CUT = "deno test -A --no-check test/node/cuts/consistent_cut_test.ts";
@@ -139,14 +138,6 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     replacement: "const binds = entry.length < 0;\n  // Older entries",
   },
   {
-    name: "history-compared-in-old-prepare",
-    breaks: "transactions are atomic",
-    recipe: PARTICIPANT,
-    file: "src/node/serving/txn_participant.ts",
-    target: "if (unprotected.length === 0) return",
-    replacement: "if (unprotected.length >= 0) return",
-  },
-  {
     name: "retry-fails-beside-its-first-attempt",
     breaks: "a transaction reported as failing its comparison never commits later",
     recipe: BINDING,
@@ -212,8 +203,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "pipelined requests keep their order",
     recipe: PARTITION,
     file: "src/node/serving/txn_lock_gate.ts",
-    target: "return appliedTerm === term ||",
-    replacement: "return appliedTerm <= term ||",
+    target: "return appliedTerm === term;",
+    replacement: "return appliedTerm <= term;",
   },
   {
     name: "no-room-to-settle",
@@ -230,22 +221,6 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     file: "src/node/serving/data_partition.ts",
     target: "this.store.transactions.preparedCount === 0 &&",
     replacement: "this.store.transactions.preparedCount >= 0 &&",
-  },
-  {
-    name: "whole-allowance-for-each-part",
-    breaks: "a transaction's work and response size are bounded",
-    recipe: COORDINATOR,
-    file: "src/node/txn/txn_parts.ts",
-    target: "Math.ceil(share * whole.workSizeBytesMax)",
-    replacement: "whole.workSizeBytesMax",
-  },
-  {
-    name: "younger-one-waits-for-the-older",
-    breaks: "transactions neither deadlock nor starve",
-    recipe: PARTICIPANT,
-    file: "src/node/serving/txn_participant.ts",
-    target: "(this.#holders.get(key) ?? -Infinity) >= txnStartMs",
-    replacement: "(this.#holders.get(key) ?? -Infinity) <= txnStartMs",
   },
   {
     name: "second-look-through-a-lock",

@@ -81,8 +81,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "late-join-expels-its-successor",
     breaks: "addresses-expel-nobody",
     file: "src/node/cluster/membership/displacement.ts",
-    target: "namesake !== undefined && namesake !== nodeId",
-    replacement: "namesake === nodeId && namesake !== nodeId",
+    target: "return namesake !== nodeId;",
+    replacement: "return namesake === nodeId && namesake !== nodeId;",
   },
   {
     name: "moved-member-keeps-its-old-address",

@@ -9,9 +9,9 @@ export const INSTALLATION_MUTANTS: readonly Mutant[] = [
     name: "older-patch-of-deno-is-accepted",
     breaks: "JSON.parse works on every Deno that the version check accepts",
     recipe: "deno test -A --no-check test/base/deno_version_test.ts",
-    file: "src/base/deno_version.ts",
-    target: 'version.split(".", 3)',
-    replacement: 'version.split(".", 2)',
+    file: "src/base/version.ts",
+    target: 'other.split(".")',
+    replacement: 'other.split(".", 2)',
   },
   {
     name: "hang-up-is-logged-as-a-certificate-error",

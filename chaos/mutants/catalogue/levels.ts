@@ -15,9 +15,11 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     name: "entry-below-its-level",
     breaks: "an entry is logged only after its feature level is enabled",
     seenIn: "a new version that writes new formats as soon as it starts",
+    recipe: "deno test -A --no-check test/node/serving/data_partition_test.ts",
     file: "src/node/serving/proposer.ts",
-    target: "const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);",
-    replacement: "const shares = this.#logLevel >= Level.First && isBatchable(envelope);",
+    target:
+      "    this.raise();\n    // No other entry precedes the one that raises the level (invariant: serving-floor).\n    if (this.#logLevel < SERVING_FLOOR) return false;\n",
+    replacement: "",
   },
   {
     name: "level-by-the-map",

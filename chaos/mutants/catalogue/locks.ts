@@ -35,14 +35,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     replacement: "this.#offsetsMs = measuredMs.map(() => NaN);",
   },
   {
-    name: "old-nodes-asked-to-remove-a-waiter",
-    breaks: "a lock has one holder in a mix of versions",
-    recipe: scene("second"),
-    file: "src/client/coordination/lock_wait.ts",
-    target: "leaves && routing.level >= Level.Unattended",
-    replacement: "leaves && routing.level >= Level.Calls",
-  },
-  {
     name: "removed-waiter-told-it-holds",
     breaks: "a lock has one holder",
     recipe: killedBy("test/http/coordination/lock_service_test.ts")("between"),

@@ -41,14 +41,6 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     replacement: "cached !== undefined",
   },
   {
-    name: "newer-command-runs-below-its-level",
-    breaks: "no node is sent a command that it does not have",
-    recipe: killedBy("test/redis/newer_forms_test.ts")("lacks"),
-    file: "src/redis/pipeline/pipeline.ts",
-    target: "checkLevel(command.level, this.#context.service);",
-    replacement: "checkLevel(undefined, this.#context.service);",
-  },
-  {
     name: "stack-exchange-finds-a-cluster",
     breaks: "StackExchange.Redis can use all databases and multi-key commands",
     recipe: killedBy("test/redis/handshake_test.ts")("whatever"),
@@ -109,8 +101,8 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     breaks: "a cursor fits in 32 bits",
     recipe: cursors("bits"),
     file: "src/redis/cursors.ts",
-    target: ": 1 + random.int(CURSOR_MAX)",
-    replacement: ": WIDE_FIRST + random.int(CURSOR_MAX)",
+    target: "1 + this.#random.int(CURSOR_MAX)",
+    replacement: "2 ** 52 + this.#random.int(CURSOR_MAX)",
   },
   {
     name: "short-prefix-changes-libraries",

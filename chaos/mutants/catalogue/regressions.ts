@@ -75,9 +75,9 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "one full disk is no worse than one dead node",
     recipe: killedBy("test/sim/scenarios/storage/tiered_full_disk_long_test.ts")("tiered"),
     file: "src/node/disk/disk_admission.ts",
-    target: "peerShortages.hasFollowerAtReserve(partition, memberDisks.shortMembers)",
+    target: "const needed = memberDisks.findNeededState(partition);",
     replacement:
-      "(peerShortages.hasFollowerAtReserve(partition, new Set()) || memberDisks.shortMembers.size > 0)",
+      'const needed = memberDisks.shortMembers.size > 0 ? "low" : memberDisks.findNeededState(partition);',
   },
   {
     name: "slow-node-is-never-noticed",

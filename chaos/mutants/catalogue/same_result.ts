@@ -37,17 +37,9 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     name: "flush-keeps-data-that-moves-between-partitions",
     breaks: "deleted-data-stays-deleted",
     recipe: inFlush("FLUSHALL"),
-    file: "src/node/api/joint_deletion.ts",
-    target: "return targets.length > 1 &&",
-    replacement: "return targets.length < 0 &&",
-  },
-  {
-    name: "flush-below-level-27-keeps-a-trimmed-sorted-set",
-    breaks: "a flush deletes the keys that only the node itself writes",
-    recipe: inFlush("garbage"),
     file: "src/redis/flush.ts",
-    target: "return level < Level.Progress ?",
-    replacement: "return level < Level.First ?",
+    target: "const isJoint = targets.length > 1 &&",
+    replacement: "const isJoint = targets.length < 0 &&",
   },
   {
     name: "held-deletion-outlives-its-sender",
@@ -119,7 +111,7 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     breaks: "forwarded-exactly-once",
     recipe: killedBy("test/sim/scenarios/redis/other_nodes_long_test.ts")("pops"),
     file: "src/redis/forwarding/sender.ts",
-    target: "if (first < 0 || receipts.length === 0) return responses;",
+    target: "if (first < 0) return responses;",
     replacement: "if (first < 0 || receipts.length >= 0) return responses;",
   },
   {

@@ -174,14 +174,6 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     recipe: parts("disappears"),
   },
   {
-    name: "follow-reads-its-sample-whole",
-    breaks: "a migration resumes from an old checkpoint although a collection exceeds a value",
-    seenIn: SIMULATED,
-    file: "src/cli/follow/start.ts",
-    target: "(key) => keyExists(kv, key)",
-    replacement: "(key) => kv.get(key).then(() => keyExists(kv, key))",
-  },
-  {
     name: "backup-stops-inside-a-revision",
     breaks: "a restore never applies part of a transaction",
     seenIn: "a page of changes that ends inside the revision of a cut",

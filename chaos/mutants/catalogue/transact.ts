@@ -167,8 +167,8 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     breaks: "concurrent consistent cuts all finish",
     recipe: snapshots("turns"),
     file: "src/node/cuts/consistent_cut.ts",
-    target: "level >= Level.Reservations ?",
-    replacement: "level < 0 ?",
+    target: "keeps, waitMs: holdMs, joins: true }",
+    replacement: "keeps }",
   },
   {
     name: "new-call-overtakes-queue",

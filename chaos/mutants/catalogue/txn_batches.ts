@@ -167,12 +167,4 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     target: "plain.ticket > prepare.ticket! &&",
     replacement: "plain.ticket < 0 &&",
   },
-  {
-    ...BATCHES,
-    name: "ticket-kept-for-an-older-leader",
-    breaks: "transactions commit while the feature level rises",
-    file: "src/node/txn/txn_coordinator.ts",
-    target: "if (call.hasTickets) call.hasTickets = false;",
-    replacement: "if (call.hasTickets) call.hasTickets = true;",
-  },
 ];

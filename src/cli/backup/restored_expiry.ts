@@ -15,16 +15,10 @@ export interface ExpiryPolicy {
   readonly mode: ExpiryMode | undefined;
   /** Unix time that decides which keys have expired. It is fixed, so that all passes agree. */
   readonly startMs: number;
-  /** Whether the target accepts absolute deadlines. Otherwise they become TTLs. */
-  readonly keepsDeadlines: boolean;
 }
 
 /** The policy that yields all keys of the restore point, however long ago that was. */
-export const AS_RECORDED: ExpiryPolicy = {
-  mode: "restore-point",
-  startMs: 0,
-  keepsDeadlines: false,
-};
+export const AS_RECORDED: ExpiryPolicy = { mode: "restore-point", startMs: 0 };
 
 export interface RestoredExpiry {
   /** Remaining TTL. */
@@ -54,7 +48,7 @@ export function computeTtlMs(
 export function chooseExpiry(
   write: RecordedExpiry,
   restorePoint: PartitionRestorePoint,
-  { mode, startMs, keepsDeadlines }: ExpiryPolicy,
+  { mode, startMs }: ExpiryPolicy,
 ): RestoredExpiry | undefined {
   const ttlMs = computeTtlMs(write, restorePoint);
   if (ttlMs === undefined) return { ttlMs };
@@ -66,5 +60,5 @@ export function chooseExpiry(
   const endMs = wallDeadlineMs ?? restorePoint.timeMs - restorePoint.wallOffsetMs + ttlMs;
   if (endMs <= startMs) return undefined;
   const left = { ttlMs: Math.max(1, Math.min(endMs - Date.now(), TTL_MS_MAX)) };
-  return keepsDeadlines && wallDeadlineMs !== undefined ? { ...left, wallDeadlineMs } : left;
+  return wallDeadlineMs !== undefined ? { ...left, wallDeadlineMs } : left;
 }

@@ -5,7 +5,6 @@
 
 import { BlockType, type Content, ContentSum, recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
-import { toPublicType } from "../../base/content_type.ts";
 import {
   isLocalKey,
   namedObjectPrefixes,
@@ -91,18 +90,15 @@ export class RestoredKeys {
   /** The selected prefix, followed by the related ones. */
   readonly #prefixes: readonly string[];
   readonly #lastWrites = new Bitmap();
-  readonly #keepsRedisMark: boolean;
   readonly #policy: ExpiryPolicy;
 
   /** Reduces the recorded changes. Throws `OutputError`. */
   constructor(
     targetState: TargetState,
     selection: Selection = { prefix: "", toPrefix: "" },
-    keepsRedisMark = true,
     policy: ExpiryPolicy = AS_RECORDED,
   ) {
     this.#policy = policy;
-    this.#keepsRedisMark = keepsRedisMark;
     this.targetState = targetState;
     this.#selection = selection;
     this.#prefixes = [selection.prefix, ...listRelatedPrefixes(selection.prefix)];
@@ -158,8 +154,7 @@ export class RestoredKeys {
       if (endBytes <= startBytes) continue;
       const values: PlainValue[] = [];
       for (const write of this.#readLastWrites(block)) {
-        const { key, value = "", contentType: stored = "" } = write;
-        const contentType = this.#keepsRedisMark ? stored : toPublicType(stored);
+        const { key, value = "", contentType = "" } = write;
         if (this.#findPrefix(key) === undefined || isCollectionMarker(value)) continue;
         if ("kind" in write && !isLivePut(write)) continue;
         const expiry = chooseExpiry(write, restorePoint, this.#policy);
@@ -201,7 +196,7 @@ export class RestoredKeys {
     const { prefix, toPrefix } = this.#selection;
     const copied = state.content();
     const isAsCopied = !hasChanges && !state.hasLong && copied.expiring.count === 0;
-    if (isAsCopied && prefix + toPrefix === "" && this.#keepsRedisMark) return copied;
+    if (isAsCopied && prefix + toPrefix === "") return copied;
     const sum = new ContentSum();
     for (const value of this.values()) {
       const hash = "lists" in value ? hashCollection(value) : recordHash(value);

@@ -64,19 +64,15 @@ async function verifyFile(
   }
   if (!options.cluster) return;
   const source = new BackupSource(context);
-  const { knowsRedisMark } = await source.map();
-  const expected = knowsRedisMark
-    ? content
-    : new RestoredKeys(targetState, undefined, false).computeContent();
+  await source.map();
   const startMs = Date.now();
   const found = await source.content();
   const isFound = (wanted: Content) => JSON.stringify(found) === JSON.stringify(wanted);
-  if (isFound(expected)) return context.note("kv: the cluster matches the backup");
-  const hasLastingKeys = found.lasting.hash === expected.lasting.hash;
+  if (isFound(content)) return context.note("kv: the cluster matches the backup");
+  const hasLastingKeys = found.lasting.hash === content.lasting.hash;
   // A restore leaves out the keys whose absolute deadlines have passed.
-  const policy = { mode: undefined, startMs, keepsDeadlines: false };
-  const computeUnexpired = () =>
-    new RestoredKeys(targetState, undefined, knowsRedisMark, policy).computeContent();
+  const policy = { mode: undefined, startMs };
+  const computeUnexpired = () => new RestoredKeys(targetState, undefined, policy).computeContent();
   if (hasLastingKeys && isFound(computeUnexpired())) {
     return context.note("kv: the cluster matches the backup, apart from keys that have expired");
   }

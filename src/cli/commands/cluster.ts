@@ -281,7 +281,7 @@ async function replicas(
   if (copies === undefined) {
     const { copies, members } = await admin.view();
     const active = members.filter(({ state, role }) => state === "active" && !role).length;
-    const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
+    const words = `${copies} replicas per partition, ${active} active members`;
     return context.printResult({ copies, members: active }, words);
   }
   const response = await admin.setReplicationFactor(Number(copies), { force });
@@ -406,8 +406,7 @@ function formatLag(context: Context, shown: ShownLag | undefined): Record<string
 
 async function showLevel(context: Context): Promise<void> {
   const { featureLevel } = await (await context.kv()).admin.view();
-  const { level, newest, heldBackBy, raisesInMs } = featureLevel ??
-    { level: 1, newest: 1, heldBackBy: [] };
+  const { level, newest, heldBackBy, raisesInMs } = featureLevel;
   const names = heldBackBy.map(({ name, level }) => `${name}: ${level ?? "not reachable"}`);
   print(
     context,

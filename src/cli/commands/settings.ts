@@ -65,7 +65,7 @@ export async function showSettings(context: Context): Promise<void> {
   );
 }
 
-/** The part of `GET /cluster/status` that describes the responding node. Older versions omit it. */
+/** The part of `GET /cluster/status` that describes the responding node. */
 export interface SettingHashes {
   readonly settingHashes?: Readonly<Record<string, number>>;
 }

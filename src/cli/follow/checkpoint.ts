@@ -50,23 +50,13 @@ export interface Checkpoint {
   targetCaches?: readonly CacheRule[];
 }
 
-/**
- * The checkpoint of versions that followed a watch cursor and knew the clusters only by address.
- */
-export interface CursorCheckpoint {
-  readonly version?: undefined;
-  readonly from: string;
-  readonly to: string;
-  /** Watch cursor of the source, up to which changes have been applied. */
-  readonly cursor: string;
-}
-
 export function newCheckpoint(
   identity: Pick<Checkpoint, "from" | "to" | "sourceId" | "targetId" | "audited">,
   partitions: readonly number[],
-  isCopied: boolean,
 ): Checkpoint {
-  const progress = partitions.map((partition) => [partition, { isCopied, isVerified: false }]);
+  const progress = partitions.map((
+    partition,
+  ) => [partition, { isCopied: false, isVerified: false }]);
   return {
     version: VERSION,
     ...identity,
@@ -80,8 +70,8 @@ export function isCopyComplete({ partitions }: Checkpoint): boolean {
 }
 
 /** Describes what the target holds if the source is lost. */
-export function describeRecoveryPoint(state: Checkpoint | CursorCheckpoint): string {
-  return state.version === undefined || state.completeMs === undefined
+export function describeRecoveryPoint(state: Checkpoint): string {
+  return state.completeMs === undefined
     ? "The new one has no recovery point: its copy or a repair was not verified, so any write may be missing."
     : `The new one has everything that was acknowledged before ${
       new Date(state.completeMs).toISOString()
@@ -93,9 +83,9 @@ function copyingFile(file: string): string {
 }
 
 /** Reads the checkpoint, if there is one. Throws `Exit` if the file holds anything else. */
-export function readCheckpoint(file: string): Checkpoint | CursorCheckpoint | undefined {
+export function readCheckpoint(file: string): Checkpoint | undefined {
   for (const path of [file, copyingFile(file)]) {
-    let state: Checkpoint | CursorCheckpoint | null | undefined;
+    let state: Checkpoint | null | undefined;
     try {
       state = readState(path);
     } catch (error) {
@@ -103,10 +93,11 @@ export function readCheckpoint(file: string): Checkpoint | CursorCheckpoint | un
       state = null;
     }
     if (state === undefined) continue;
-    if (typeof state?.from === "string" && (state.version ?? VERSION) === VERSION) return state;
+    if (typeof state?.from === "string" && state.version === VERSION) return state;
     throw new Exit(
       EXIT.error,
-      `Cannot read ${path}: it is not a checkpoint of this or an earlier version of kv follow`,
+      `Cannot read ${path}: it is not a checkpoint of this version of kv follow. ` +
+        "Finish that migration with the kv that began it, or choose another file with --state",
     );
   }
   return undefined;

@@ -16,7 +16,7 @@ import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { BackupSource } from "../backup/source.ts";
-import { adaptType, isSameDeadline, pickExpiry, type Timed, timedAt } from "./change_feed.ts";
+import { isSameDeadline, pickExpiry, type Timed, timedAt } from "./change_feed.ts";
 
 export interface DumpedRecord extends RecordView, Timed {
   /** The item chunks of a large collection. Empty for any other value. */
@@ -49,7 +49,7 @@ export async function* readDump(
       yield decodeRecords(payload).flatMap((record) => {
         const chunks = pending.get(record.key) ?? [];
         pending.delete(record.key);
-        return isLocalKey(record.key) ? [] : [{ ...timed(adaptType(api, record)), chunks }];
+        return isLocalKey(record.key) ? [] : [{ ...timed(record), chunks }];
       });
     }
   }

@@ -13,7 +13,6 @@ import { listQueues, setQueueClock } from "../transfer/queue_clocks.ts";
 import { raiseRevisionsAbove } from "../transfer/revision_floor.ts";
 import {
   type Checkpoint,
-  type CursorCheckpoint,
   describeRecoveryPoint,
   isCopyComplete,
   readCheckpoint,
@@ -58,7 +57,7 @@ export async function follow(
   if (finish && stored === undefined) {
     throw new Exit(EXIT.error, `Cannot finish: ${file} does not exist`);
   }
-  if (finish && stored?.version !== undefined && !isCopyComplete(stored)) {
+  if (finish && stored !== undefined && !isCopyComplete(stored)) {
     throw new Exit(EXIT.error, "Cannot finish: the first copy is incomplete. Run without --finish");
   }
   const { io, options } = context;
@@ -76,9 +75,7 @@ export async function follow(
   for (const { api, context } of [source, target]) {
     api.waitsForToken = !finish && context.options.tokenFile !== undefined;
   }
-  source.api.keepsRedisMark = target.map.knowsRedisMark;
-  source.api.keepsDeadlines = target.map.takesDeadlines;
-  const state = await chooseStart(stored, { file, from, to, finish, force, source, target });
+  const state = await chooseStart(stored, { file, from, to, finish, source, target });
   {
     const deps = { source, target, state, file, force };
     await using migration = new Migration(context, deps, await targetContext.kv());
@@ -102,7 +99,7 @@ async function openCluster(context: Context): Promise<Cluster> {
   return { context, api, map: await api.map() };
 }
 
-function unreachableError(state: Checkpoint | CursorCheckpoint, cause: unknown): Exit {
+function unreachableError(state: Checkpoint, cause: unknown): Exit {
   return new Exit(
     EXIT.error,
     `Cannot reach the old cluster: ${errorMessage(cause)}\n${describeRecoveryPoint(state)}`,

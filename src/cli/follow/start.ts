@@ -6,11 +6,8 @@ import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isLocalKey } from "../../base/lock_keys.ts";
 import { isLibraryKey, LIBRARIES_KEY } from "../../base/library_keys.ts";
-import { keyExists } from "../transfer/collection_writer.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
-import { findUnexplainedKeys } from "./compare.ts";
-import { listKeys, targetInUseError } from "./key_list.ts";
+import { type Checkpoint, newCheckpoint } from "./checkpoint.ts";
 import type { Cluster } from "./replicator.ts";
 
 export interface StartInput {
@@ -18,7 +15,6 @@ export interface StartInput {
   readonly from: string;
   readonly to: string;
   readonly finish: boolean;
-  readonly force: boolean;
   readonly source: Cluster;
   readonly target: Cluster;
 }
@@ -34,14 +30,12 @@ export function otherMigrationError(
 
 /** Returns the checkpoint to start from. Throws `Exit` if the target must not be written. */
 export async function chooseStart(
-  stored: Checkpoint | CursorCheckpoint | undefined,
-  { file, from, to, finish, force, source, target }: StartInput,
+  stored: Checkpoint | undefined,
+  { file, from, to, finish, source, target }: StartInput,
 ): Promise<Checkpoint> {
   const [sourceId, targetId] = [source.map.clusterId, target.map.clusterId];
   if (sourceId === targetId) throw usage(`${from} and ${to} are the same cluster`);
-  if (
-    stored?.version !== undefined && stored.sourceId === sourceId && stored.targetId === targetId
-  ) {
+  if (stored?.sourceId === sourceId && stored.targetId === targetId) {
     return { ...stored, from, to };
   }
   if (stored !== undefined && (stored.from !== from || stored.to !== to)) {
@@ -50,31 +44,16 @@ export async function chooseStart(
   const partitions = source.map.partitions.map(({ partition }) => partition);
   // The audit covers every write that the following checks may miss.
   const audited = Object.fromEntries(await target.api.heads());
-  const begin = (isCopied: boolean) =>
-    newCheckpoint({ from, to, sourceId, targetId, audited }, partitions, isCopied);
+  const begin = () => newCheckpoint({ from, to, sourceId, targetId, audited }, partitions);
   const sample = await sampleKeys(await target.context.kv(), await source.context.kv());
   if (stored === undefined) {
-    if (sample.length === 0) return begin(false);
+    if (sample.length === 0) return begin();
     const hint = sample.every((key) => isLibraryKey(latin1OfKey(key)))
       ? `; delete its function libraries with kv del --prefix ${LIBRARIES_KEY}`
       : "";
     throw new Exit(EXIT.conflict, `Cannot start: the new cluster is not empty${hint}`);
   }
   const advice = `To start again, empty the new cluster and delete ${file}`;
-  if (stored.version === undefined) {
-    // The old checkpoint identifies neither cluster, and does not say what its run has written.
-    if (sample.length === 0) return begin(finish);
-    const kv = await source.context.kv();
-    const found = await Promise.all(sample.map((key) => keyExists(kv, key)));
-    if (2 * found.filter(Boolean).length >= sample.length) {
-      if (!force) await checkUnused(source, target, stored.cursor);
-      return begin(true);
-    }
-    throw new Exit(
-      EXIT.conflict,
-      `Cannot resume: ${file} is from an earlier version, and most keys of the new cluster are not in the old one. ${advice}`,
-    );
-  }
   if (stored.sourceId !== sourceId) {
     throw new Exit(
       EXIT.conflict,
@@ -88,23 +67,7 @@ export async function chooseStart(
     throw new Exit(EXIT.conflict, `Cannot finish: ${replaced}. Run without --finish to copy again`);
   }
   source.context.note(`kv: ${replaced}; copying again`);
-  return begin(false);
-}
-
-/** Throws `Exit` unless the source's changes after `cursor` explain every difference. */
-async function checkUnused(source: Cluster, target: Cluster, cursor: string): Promise<void> {
-  const clients = {
-    source: await source.context.kv(),
-    target: await target.context.kv(),
-    signal: source.context.interrupted,
-  };
-  const keys = await findUnexplainedKeys(clients, cursor, () => source.api.heads());
-  if (keys.length === 0) return;
-  throw targetInUseError(
-    `the old cluster's history does not explain why these keys differ in the new one: ${
-      listKeys(keys)
-    }`,
-  );
+  return begin();
 }
 
 /**

@@ -8,7 +8,6 @@ import { latin1OfKey } from "../../client/encoding/key.ts";
 import type { Kv } from "../../client/mod.ts";
 import type { Transaction } from "../../client/transact/types.ts";
 import { decodeLibraries, encodeLibraries, type Library } from "../../redis_data/libraries.ts";
-import { BackupSource } from "../backup/source.ts";
 import type { Context } from "../context.ts";
 import { formatKey } from "../format.ts";
 import { bulkCallOptions, type Change } from "./bulk_writer.ts";
@@ -70,20 +69,20 @@ async function mergeSet(
   tx: Transaction,
   setKey: string,
   incoming: readonly Incoming[],
-  options: { readonly precedence: Precedence; readonly hasLibraryRecords: boolean },
+  precedence: Precedence,
 ): Promise<MergePlan> {
   const write = (key: string, libraries: readonly Library[]) => {
     if (libraries.length === 0) return tx.delete(bytesFromLatin1(key));
     const value = bytesFromLatin1(encodeLibraries(libraries));
     tx.set(bytesFromLatin1(key), value, { contentType: "application/json" });
   };
-  const range = options.hasLibraryRecords ? findLibraryRange(setKey) : undefined;
+  const range = findLibraryRange(setKey);
   const records = range &&
     await tx.list({ prefix: bytesFromLatin1(range.start) }, { json: "text" });
   const separate = indexByName(records?.flatMap(({ value }) => decode(value) ?? []));
   const before = decode(await tx.get(bytesFromLatin1(setKey), { json: "text" }));
   const bundled = indexByName(before);
-  const plan = planMerge(new Map([...separate, ...bundled]), incoming, options.precedence);
+  const plan = planMerge(new Map([...separate, ...bundled]), incoming, precedence);
   for (const { name } of plan.displaced) {
     bundled.delete(name);
     if (separate.has(name)) write(toLibraryKey(setKey, name), []);
@@ -148,12 +147,10 @@ export class LibraryMerger {
   /** Merges the buffered libraries, in one transaction for each set. */
   async flush(): Promise<void> {
     if (this.isEmpty) return;
-    const { hasLibraryRecords } = await new BackupSource(this.#context).map();
-    const options = { precedence: this.#precedence, hasLibraryRecords };
     for (const setKey of this.#changed) {
       const incoming = [...this.#waiting.get(setKey)!.values()];
       const { written, refused, displaced } = await this.#kv.transact(
-        (tx) => mergeSet(tx, setKey, incoming, options),
+        (tx) => mergeSet(tx, setKey, incoming, this.#precedence),
         bulkCallOptions(this.#context),
       );
       this.skippedCount += incoming.length - written.length - refused.length;

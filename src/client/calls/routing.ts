@@ -1,7 +1,6 @@
 // Client-side routing table: maps keys to partitions, and partitions to replicas and leaders. Its
 // epoch never decreases. A stale entry is harmless, because the node responds with a 421 redirect.
 
-import { Level } from "../../base/levels.ts";
 import { isReplaced, listVoters } from "../../base/roles.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { ClusterView } from "../admin.ts";
@@ -13,7 +12,7 @@ import type { Member } from "../types.ts";
 export interface ClusterDocument extends
   Pick<
     ClusterView,
-    "clusterId" | "epoch" | "featureLevel" | "cutOff" | "leaderPlacement" | "members" | "routing"
+    "clusterId" | "epoch" | "version" | "cutOff" | "leaderPlacement" | "members" | "routing"
   > {
   /** The prefixes that the responder copies, if it is an edge proxy. */
   readonly edge?: {
@@ -39,7 +38,6 @@ export class Routing {
   readonly #pool: NodePool;
   #clusterId = "";
   #epoch = -1;
-  #level: number = Level.First;
   #members: readonly Member[] = [];
   #partitionOfSlot = new Uint16Array(SLOT_COUNT);
   #routes = new Map<number, PartitionRoute>();
@@ -53,11 +51,6 @@ export class Routing {
     return this.#epoch;
   }
 
-  /** Feature level of the cluster when the map was fetched. It may have risen since. */
-  get level(): number {
-    return this.#level;
-  }
-
   /** Time at which a map last named another leader than before, for any partition. */
   get leaderMovedMs(): number {
     return this.#leaderMovedMs;
@@ -69,11 +62,6 @@ export class Routing {
 
   get members(): readonly Member[] {
     return this.#members;
-  }
-
-  /** Whether every node supports batched calls and quick fingerprints. Once true, it stays true. */
-  get takesCalls(): boolean {
-    return this.#level >= Level.Calls;
   }
 
   /** IDs of all data partitions, in ascending order. */
@@ -146,7 +134,6 @@ export class Routing {
     }
     this.#clusterId = document.clusterId;
     this.#epoch = document.epoch;
-    this.#level = document.featureLevel?.level ?? Level.First;
     this.#members = document.members.map(({ nodeId, name, http }) => ({
       nodeId,
       name,

@@ -115,11 +115,11 @@ export class Session {
     return [sequence, acknowledged - 1];
   }
 
-  /** Returns the `Pontoon-Session` header for an attempt. `isQuick` selects quick fingerprints. */
-  header(ticket: Ticket, isQuick: boolean): string {
+  /** Returns the `Pontoon-Session` header for an attempt. */
+  header(ticket: Ticket): string {
     const [sequence, acknowledged] = this.place(ticket);
     const scope = ticket.length > 1 ? ";scope=all" : "";
-    return `${this.id};seq=${sequence};ack=${acknowledged}${scope}${isQuick ? ";quick" : ""}`;
+    return `${this.id};seq=${sequence};ack=${acknowledged}${scope};quick`;
   }
 
   #openOf(partition: number): Open {

@@ -9,7 +9,7 @@ import { type Key, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
 import { checkWrappedValue } from "../encoding/strict_json.ts";
 import { permanentError, PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
-import { TRANSACT_ITEMS_MAX_RELEASED } from "../limits.ts";
+import { TRANSACT_OPERATIONS_MAX } from "../limits.ts";
 import type { CallOptions } from "../types.ts";
 import { sendTxn } from "./send_txn.ts";
 import type { SnapshotReader } from "./snapshot_reader.ts";
@@ -22,7 +22,7 @@ const ADVICE =
 
 interface Receipt<T> {
   readonly result: T;
-  /** One written key of each other partition, in base64url. Older clients omit it. */
+  /** One written key of each other partition, in base64url. Receipts from before 0.9.0 may lack it. */
   readonly keys?: readonly string[];
 }
 
@@ -79,7 +79,7 @@ async function observeWrites(
   const revision = Number.MAX_SAFE_INTEGER;
   const compares = keys.map((key64) => ({ key64, op: "<", revision }) as const);
   while (compares.length > 0) {
-    await sendTxn(caller, { if: compares.splice(0, TRANSACT_ITEMS_MAX_RELEASED) }, remaining);
+    await sendTxn(caller, { if: compares.splice(0, TRANSACT_OPERATIONS_MAX) }, remaining);
   }
 }
 

@@ -15,7 +15,7 @@ import { decodeError } from "../calls/retry_policy.ts";
 
 /** Silence after which a connection counts as lost. Nodes send progress every 20 s. */
 export const SILENCE_MS_MAX = 45_000;
-/** Interval of a node's heartbeats. Older nodes send none. */
+/** Interval of a node's heartbeats. */
 const HEARTBEAT_MS = 1000;
 /** The same limit as `SILENCE_MS_MAX`, for a node that sends heartbeats. */
 const HEARTBEAT_SILENCE_MS_MAX = 5000;

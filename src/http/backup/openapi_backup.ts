@@ -111,7 +111,6 @@ export const backupDescriptions = {
           epoch: z.int().describe("Epoch of the map from which the node has these rules."),
         }),
       ),
-      409: problemResponse("feature-level: not every node supports consistent cuts yet."),
       503: problemResponse(
         "A partition has no leader, or in-flight writes and transactions did not finish in time.",
       ),

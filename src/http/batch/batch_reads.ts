@@ -12,7 +12,6 @@ import { contentLength } from "../../store/mod.ts";
 /** Failures that a read of fewer keys may avoid. */
 const SPLIT_CODES: ReadonlySet<string> = new Set([
   "read-too-large",
-  "feature-level",
   "value-damaged",
 ]);
 

@@ -204,7 +204,7 @@ const REJECTIONS = {
   "idempotency-stale": "The session has already acknowledged this sequence number",
 };
 
-/** `key` is the common key of two transactions. Older nodes do not report it. */
+/** `key` is the common key of two transactions. */
 function describeReuse(key: string | undefined): string {
   const cause = key === undefined
     ? "The idempotency key or sequence number was already used for a different request"

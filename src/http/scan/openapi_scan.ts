@@ -93,7 +93,6 @@ const scan: RouteDescription = {
     400: problemResponse(
       "The request is malformed, or the cursor belongs to another scan (invalid-cursor).",
     ),
-    409: problemResponse("feature-level: not every node supports snapshot scans yet."),
     410: problemResponse("history-gone: the snapshot is no longer available."),
     414: problemResponse("A bound is too long."),
     503: problemResponse("A partition is unavailable."),
@@ -147,7 +146,6 @@ const pin: RouteDescription = {
   },
   responses: {
     200: json("The snapshot is pinned.", z.object({ snapshot: z.string() })),
-    409: problemResponse("The cluster's feature level is too low."),
     503: problemResponse("No snapshot could be taken in time."),
   },
 };

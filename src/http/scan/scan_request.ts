@@ -14,9 +14,7 @@ import { parseQuery } from "../request_key.ts";
 import { parseFlag, parseInteger } from "../scalar_parameters.ts";
 import { type Consistency, parseConsistency } from "../staleness.ts";
 
-/**
- * Names of the parameter that selects a snapshot. `snapshotId` is an alias that older clients send.
- */
+/** Names of the parameter that selects a snapshot. The SDKs of 0.9.0 and 0.10.0 send `moment`. */
 export const SNAPSHOT_PARAMETERS = ["snapshot", "moment"];
 export const SNAPSHOT_NAME = /^[\w-]{1,128}$/;
 export const SCAN_PARAMETERS = [
@@ -55,7 +53,7 @@ export interface ScanRequest {
   readonly parametersHash: string;
 }
 
-/** Parses the `snapshot` parameter or its alias `snapshotId`. Throws `RequestError`. */
+/** Parses the `snapshot` parameter or its alias `moment`. Throws `RequestError`. */
 export function parseSnapshotParameter(
   parameters: ReadonlyMap<string, string>,
 ): string | undefined {

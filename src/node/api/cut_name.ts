@@ -1,7 +1,7 @@
 // Formats and parses the name of a snapshot. The name ends in a tag for the principal
 // that created the snapshot. The name of a snapshot that transactions share also has their number.
 // Leaders look snapshots up by their whole name, so a client that edits either part names another
-// snapshot. Older nodes treat the name as opaque.
+// snapshot.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { Digest } from "../../platform/ports.ts";

@@ -10,9 +10,9 @@ const SLOWER_SHARE = 2 / 3;
 export interface DiskReport {
   readonly slowDisk?: true;
   readonly stalledDisk?: true;
-  /** Whether the node lacks the disk space for a write. Older versions omit it. */
+  /** Whether the node lacks the disk space for a write. */
   readonly fullDisk?: true;
-  /** Rate at which the disk was saturated recently, if it was. Older versions omit it. */
+  /** Rate at which the disk was saturated recently, if it was. */
   readonly saturatedBytesPerSecond?: number;
 }
 

@@ -1,5 +1,5 @@
 // Binary encoding of the most frequent peer responses: to a write, a batch of writes and a read of
-// one key. A node uses it only for peers at `Level.ForwardedReadVotes` or above. Failures and rare
+// one key. Failures and rare
 // results keep the JSON encoding of `peer_codec.ts`, which never starts with one of these tags.
 //
 //   write:  u8 0x81 | outcome

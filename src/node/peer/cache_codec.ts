@@ -4,7 +4,7 @@
 //   | hashes u32
 //
 // An item for the meta group, which has no cache entries, carries the least age of a victim in
-// place of the applied index. Version 0.4 ignores that item, and responds without ages.
+// place of the applied index.
 
 import { type BytesReader, BytesWriter } from "../../base/codec.ts";
 import { META_PARTITION, type PartitionId, type Revision } from "../../base/ids.ts";

@@ -10,7 +10,7 @@
 //             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
 //             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
 //
-// A multi-partition page requires `Level.MultiPartitionScans`:
+// A multi-partition page:
 //
 //   request:  kind u8 = 18 | partitions: u16 count, u32 each | flags and the rest as above
 //   response: the same header with `partCount`
@@ -31,7 +31,7 @@ const COUNT = 4;
 const HAS_END = 8;
 const HAS_SNAPSHOT_ID = 16;
 const SAMPLES = 32;
-/** Older versions reject new bits, and read this combination as a plain count. */
+/** A count that also lists the keys that expire first. */
 const LISTS_EXPIRING = COUNT | KEYS;
 
 export function encodePageRequest(

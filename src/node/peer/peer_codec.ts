@@ -164,7 +164,6 @@ export function encodeLeadsRequest(): Uint8Array<ArrayBuffer> {
 /** Encodes a memory pressure notification. `need` is a `MemoryPressure`. */
 export function encodeMemoryRequest(need: number, diskRoomBytes?: number): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(10).u8(RequestKind.Memory).u8(need);
-  // Older versions ignore what follows the first byte.
   return (diskRoomBytes === undefined ? writer : writer.integer(diskRoomBytes)).view();
 }
 
@@ -276,7 +275,7 @@ interface PackedHeld {
 }
 
 function restoreHeld<T extends PackedHeld>(keyState: T, reader: BytesReader): T {
-  // Older releases do not mark omitted records.
+  // A key that has a revision but no record exists, and its record was omitted.
   if (keyState.record === undefined) {
     return { ...keyState, ...keyStateWithoutRecord(keyState.revision) };
   }

@@ -16,7 +16,7 @@ const ACTIONS = ["reserve", "turn", "renew", "release"] as const;
 const WRITES = 1;
 const IS_RANGE = 2;
 const HAS_END = 4;
-/** A property of the whole request. Leaders of earlier releases ignore it. */
+/** A property of the whole request. */
 const HOLDS_EXPIRY = 8;
 /** Estimated memory of an access in a leader's queue, apart from its keys. */
 const ACCESS_OVERHEAD_BYTES = 192;

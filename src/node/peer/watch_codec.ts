@@ -2,7 +2,7 @@
 //
 //   request:  kind u8 = 9 | partition u32 | revision f64 | sub-index u32 | wait in ms u32
 //             | filter u8 (0 prefix, 1 key) | prefix or key: u16 length, bytes
-//             | optional, from Level.CollectionDocuments: documents u8 (0 all, 1 latest)
+//             | optional: documents u8 (0 all, 1 latest)
 //   response: the JSON header of peer_codec.ts with `eventCount` and, if a key is leased,
 //             `leaseTtlsMs` (pairs of an event's index and its lease's TTL) and likewise
 //             `wallDeadlinesMs`, then per event:

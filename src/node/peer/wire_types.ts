@@ -201,9 +201,9 @@ export interface WireNextPieceResponse extends WireOk {
 
 /** Response to `ReadMany`. */
 export interface WireFirstPieceResponse extends WireReadPosition, WireNextPieceResponse {
-  /** From level `Progress`, unless it is 0. */
+  /** Omitted if it is 0. */
   wallOffsetMs?: number;
-  /** From level `Progress`, unless it is 0. */
+  /** Omitted if it is 0. */
   queueAheadMs?: number;
   keyCount: number;
   rangeCounts: number[];
@@ -288,8 +288,6 @@ export interface WireLeadsResponse {
   isNew?: true;
   roundTripsMs?: Record<string, number> | undefined;
   saturatedBytesPerSecond?: number;
-  /** Only version 0.3 sends and reads it. */
-  traffic?: { requests: number; transactions: number };
 }
 
 /** Response to a broadcast, with one reply per message. The frontend defines the replies. */
@@ -458,7 +456,7 @@ export type WireControlRequest =
     namesake?: string;
   }
   | { ask: "adopt"; clusterId: string; map: string }
-  | { ask: "moved"; nodeId: string; details: WireMemberDetails; passedOn?: true }
+  | { ask: "moved"; nodeId: string; details: WireMemberDetails }
   | { ask: "map" };
 
 /** Response to any control request. */
@@ -478,12 +476,12 @@ export interface WireControlResponse {
   assignedZone?: string;
 }
 
-/** Response to `Report` with the start count -3. An older version sends its report instead. */
+/** Response to `Report` with the start count -3. 0.9.0 and 0.10.0 send their report instead. */
 export interface WireProxySupportResponse {
   supportsProxies: true;
 }
 
-/** Response to `Report` with the start count -2. An older version sends its report instead. */
+/** Response to `Report` with the start count -2. 0.9.0 sends its report instead. */
 export interface WireEdgesResponse {
   edges: {
     name: string;

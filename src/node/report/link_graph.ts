@@ -7,20 +7,13 @@ import type { NodeReport } from "./node_report.ts";
 export class LinkGraph {
   /** The responding members, each with the members that it cannot dial. */
   readonly #undialled = new Map<NodeId, Set<NodeId>>();
-  /** The members that report their links. Older versions neither do that nor use relays. */
-  readonly #relaying = new Set<NodeId>();
 
   constructor(reports: ReadonlyMap<NodeId, Pick<NodeReport, "brokenLinks">>) {
-    for (const [nodeId, { brokenLinks }] of reports) {
-      this.#undialled.set(nodeId, new Set());
-      if (brokenLinks !== undefined) this.#relaying.add(nodeId);
-    }
-    for (const [from, { brokenLinks = [] }] of reports) {
+    for (const nodeId of reports.keys()) this.#undialled.set(nodeId, new Set());
+    for (const [from, { brokenLinks }] of reports) {
       for (const { nodeId: to, outbound, isUsable } of brokenLinks) {
         if (outbound !== "direct") this.#undialled.get(from)!.add(to);
-        if (!isUsable && (outbound !== "down" || !this.#relaying.has(to))) {
-          this.#undialled.get(to)?.add(from);
-        }
+        if (!isUsable && outbound !== "down") this.#undialled.get(to)?.add(from);
       }
     }
   }
@@ -33,8 +26,7 @@ export class LinkGraph {
     const relays: NodeId[] = [];
     for (const [from, to] of [[a, b], [b, a]]) {
       if (this.#dials(from, to)) continue;
-      if (!this.#relaying.has(from)) return undefined;
-      const relay = this.#relaying.values().find((via) =>
+      const relay = this.#undialled.keys().find((via) =>
         !stopped.has(via) && this.#dials(from, via) && this.#dials(via, from) &&
         this.#dials(via, to)
       );

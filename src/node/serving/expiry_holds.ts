@@ -9,7 +9,7 @@
 
 import { registerGauges } from "../../base/gauges.ts";
 import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
-import { Level } from "../../base/levels.ts";
+import { SERVING_FLOOR } from "../../base/levels.ts";
 import { EXPIRE_BATCH_KEYS, EXPIRY_HOLD_MS, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Store } from "../../store/mod.ts";
@@ -50,7 +50,7 @@ export class ExpiryHolds {
   /** Holds back the expiry of the keys of merged ranges, until the returned function is called. */
   hold(ranges: readonly KeyRange[]): () => void {
     const { clock, store, time } = this.#deps;
-    if (store.level < Level.OneCluster) return () => {};
+    if (store.level < SERVING_FLOOR) return () => {};
     let isOver = false;
     let timer: TimerHandle | undefined;
     const check = async () => {

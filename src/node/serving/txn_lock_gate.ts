@@ -7,7 +7,6 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
-import { Level } from "../../base/levels.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { type Applied, type Command, type Key, type Store, touchedBy } from "../../store/mod.ts";
 import type { Claims } from "../../store/txn/claims.ts";
@@ -56,7 +55,7 @@ export class TxnLockGate {
   /** Whether the entries of earlier terms, which may take locks, have all been applied. */
   get #isSettled(): boolean {
     const { appliedTerm, term } = this.#replica;
-    return appliedTerm === term || this.#store.level < Level.Transactions;
+    return appliedTerm === term;
   }
 
   /** Returns why the commands cannot be proposed now, or undefined if they have no conflict. */

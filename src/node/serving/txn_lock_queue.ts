@@ -141,7 +141,7 @@ export class TxnLockQueue {
   submitPrepare(prepare: PrepareCommand, request: LockRequest): void {
     const { accesses } = request;
     const { ticket } = prepare;
-    assert(ticket !== undefined, "a prepare without a ticket must follow wait-die");
+    assert(ticket !== undefined, "a prepare must have a ticket");
     this.#tickets.observe(ticket);
     const conflict = this.#attemptPrepare(request, this.#prepares.claims, this.#plain.claims);
     if (conflict === undefined) return;
@@ -163,7 +163,7 @@ export class TxnLockQueue {
   /** Returns whether a later holder, or a read or write that waits for one, uses the same keys. */
   #mustYield(prepare: PrepareCommand, accesses: readonly Touched[]): boolean {
     const claims = new Claims(accesses);
-    // A holder without a ticket follows wait-die, and may itself be waiting for this transaction.
+    // A holder without a ticket was prepared before an upgrade, and has no place in the order.
     const isLater = (holder: PrepareCommand) =>
       holder.ticket === undefined || compareTickets(holder, prepare) > 0;
     // Otherwise a coordinator whose clock lags could overtake a reservation indefinitely.

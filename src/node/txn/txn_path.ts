@@ -1,6 +1,5 @@
 // Chooses how a transaction runs. Pure. `docs/internals/transactions.md` has a table of the paths.
 
-import { readsHistory } from "../../store/txn/legacy_prepare.ts";
 import type { TxnCommand } from "../../store/types.ts";
 import type { TxnMode } from "../api/api_types.ts";
 import { comparesRecord } from "./read_only_txn.ts";
@@ -23,6 +22,8 @@ export function chooseTxnPath(
   const needsEntry = isSinglePartition && hasIdempotencyKey;
   if (since !== undefined || unlogged && isRead && !needsEntry) return "validated-read";
   if (isSinglePartition) return "single-entry";
-  const needsOnlyRecords = compares.every((one) => comparesRecord(one) && !readsHistory(one));
+  const needsOnlyRecords = compares.every((one) =>
+    comparesRecord(one) && one.target !== "absentSince"
+  );
   return isRead && needsOnlyRecords ? "atomic-read" : "two-phase-commit";
 }

@@ -1,9 +1,9 @@
 // A set of function libraries as its records describe it, and the writes that turn one set into
 // another (`base/library_keys.ts`).
 //
-// Nodes and tools of earlier levels write only the set's key, which therefore hides a library's own
-// record. If such a tool leaves one function in two libraries, the first by name serves it. Neither
-// rule depends on revisions, so a copy of the records behaves like the original.
+// Data from before 0.7.0 has its libraries in the set's key, which hides a library's own record. If
+// one function is in two libraries, the first by name serves it. Neither rule depends on revisions,
+// so a copy of the records behaves like the original.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { toLibraryKey } from "../../base/library_keys.ts";

@@ -6,7 +6,7 @@ import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { RemoteCollection } from "../collections/remote_collection.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { FetchedItems } from "../keyspace/large_collection_transfer.ts";
+import type { Lists } from "../../store/mod.ts";
 import { FetchedValues } from "../speculation/fetched_values.ts";
 
 export class ReadPlan {
@@ -19,7 +19,7 @@ export class ReadPlan {
   /** The large collections on other nodes that an attempt has opened. */
   readonly collections = new Map<Key, RemoteCollection>();
   /** The large collections that a long request has frozen for a snapshot, or fetched in pages. */
-  readonly items = new Map<Key, FetchedItems>();
+  readonly items = new Map<Key, { readonly revision: number; readonly lists: Lists }>();
   /** The cold values of the local replicas, once a batch has missed one. */
   values: FetchedValues | undefined;
 

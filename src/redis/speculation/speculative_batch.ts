@@ -8,7 +8,7 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
 import { MissingKeys, type ReadTracker } from "./read_tracker.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
-import { checkEntryLimits, type EntryLimits } from "../keyspace/entry_limits.ts";
+import { checkEntryLimits, type KeyHomes } from "../keyspace/entry_limits.ts";
 import { CpuStopwatch } from "./cpu_stopwatch.ts";
 import { FirstSlice } from "./slices.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
@@ -91,7 +91,8 @@ export interface BatchNeedsKeys {
 /** The end of one execution. */
 export type Execution = BatchResult | BatchRejected | BatchRerouted | BatchNeedsKeys;
 
-export interface BatchOptions extends SpeculationLimits, EntryLimits {
+export interface BatchOptions extends SpeculationLimits {
+  readonly keyspace: KeyHomes;
   readonly clock: Clock;
 }
 
@@ -144,7 +145,7 @@ function executeWithinBudget(
     }
     for (const key of readSet.guessed) missing.add(key);
     if (missing.size > 0) return { kind: "needs-keys", count, missing, readyCount };
-    return buildResult(txn, readSet, txn.operations(), options, replies, writers);
+    return buildResult(txn, readSet, txn.operations(), options.keyspace, replies, writers);
   } catch (error) {
     if (readSet.guessed.size > 0) {
       return { kind: "needs-keys", count, missing: readSet.guessed, readyCount };
@@ -161,7 +162,7 @@ export async function executeInSlices(
   speculation: SpeculativeCommand,
   txn: SpeculativeTxn,
   readSet: ReadTracker,
-  findLimits: () => EntryLimits,
+  keyspace: KeyHomes,
 ): Promise<Execution> {
   const { slices } = txn;
   try {
@@ -172,7 +173,7 @@ export async function executeInSlices(
     const operations = txn.operations();
     if (operations.length > REDIS_ROUTED_PER_STEP) await slices.rest();
     const writers = [txn.writeCount > 0];
-    const result = buildResult(txn, readSet, operations, findLimits(), [reply], writers);
+    const result = buildResult(txn, readSet, operations, keyspace, [reply], writers);
     await slices.rest();
     return result;
   } catch (error) {
@@ -189,12 +190,14 @@ function buildResult(
   txn: SpeculativeTxn,
   readSet: ReadTracker,
   operations: readonly TxnOperation[],
-  limits: EntryLimits,
+  keyspace: KeyHomes,
   replies: readonly Reply[],
   writers: readonly boolean[],
 ): BatchResult | BatchRejected {
   const compares = operations.length > 0 || readSet.needsLogEntry ? readSet.compares() : [];
-  const reply = operations.length > 0 ? checkEntryLimits(operations, compares, limits) : undefined;
+  const reply = operations.length > 0
+    ? checkEntryLimits(operations, compares, keyspace)
+    : undefined;
   if (reply !== undefined) return reject(replies.length, reply);
   return {
     kind: "executed",

@@ -104,19 +104,6 @@ largeTest(
   },
 );
 
-Deno.test("a cluster without snapshot scans is exported with a warning and oneMoment false", async () => {
-  using folder = new Folder();
-  await using cluster = await filled();
-  const { node } = cluster;
-  node.takeConsistentCut = () =>
-    Promise.resolve({ ok: false, code: "feature-level", outcome: "none", detail: "older" });
-  const file = folder.file("all.ndjson");
-  const { code, err } = await run(["export", file, "-e", cluster.url]);
-  assertEquals(code, 0, err);
-  assertStringIncludes(err, "the export is not a consistent snapshot");
-  assertEquals(valuesIn(file).end.oneMoment, false);
-});
-
 largeTest("an export that restarts keeps no checkpoint of the bytes that it replaces", async () => {
   using folder = new Folder();
   await using cluster = await filled();

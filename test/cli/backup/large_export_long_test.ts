@@ -1,11 +1,9 @@
 // Tests `kv export`, `kv import`, `kv scan` and `kv get` on collections that exceed the value size
 // limit, against fake nodes on loopback.
 
-import { assert, assertEquals, assertMatch, assertNotMatch, equal } from "@std/assert";
-import { connect, type Kv } from "../../../src/client/mod.ts";
+import { assert, assertEquals, assertMatch, equal } from "@std/assert";
 import { run } from "../terminal.ts";
-import { failureOf, PARTITION } from "../../http/fake_node.ts";
-import { scanStore } from "../../store/scan.ts";
+import { PARTITION } from "../../http/fake_node.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
 
 async function kv(cluster: LoopbackCluster, ...args: string[]) {
@@ -124,63 +122,6 @@ Deno.test("a repeated import with --if-absent names partial collections, and cha
   assertMatch(changed.err, /3 keys already existed.*\n.*1 key .*other items.*: list\n$/);
   assertEquals(itemsOf(target), before);
 });
-
-/** Replaces the key `k` with a collection. It is too large for one page if it has many items. */
-async function replace(client: Kv, kind: "hash" | "list" | "set", count: number): Promise<void> {
-  const contentType = `application/x-redis-${kind}+json`;
-  await client.delete("k");
-  for (let at = 0, ifRevision = 0; at < count; at += 4) {
-    const names = [0, 1, 2, 3].map((i) => `${count}/${at + i}`.padEnd(100_000, "x"));
-    const items = kind === "hash" ? Object.fromEntries(names.map((name) => [name, "1"])) : names;
-    ifRevision = (await client.addItems("k", items, { contentType, ifRevision })).revision;
-  }
-}
-
-/** Returns each key with its content type and value. */
-function valuesOf({ node: { store } }: LoopbackCluster): unknown[] {
-  return [...scanStore(store)].map(({ key, contentType }) => {
-    return [key, contentType, store.read(key)?.value];
-  });
-}
-
-const CHANGES: Record<string, (client: Kv) => Promise<unknown>> = {
-  "removed": (client) => client.delete("k"),
-  "replaced by a string": (client) => client.set("k", "text"),
-  "replaced by bytes": (client) => client.set("k", Uint8Array.of(0, 255)),
-  "replaced by a list": (client) => replace(client, "list", 8),
-  "replaced by a hash": (client) => replace(client, "hash", 8),
-  "replaced by a set": (client) => replace(client, "set", 8),
-};
-
-for (const [name, change] of Object.entries(CHANGES)) {
-  Deno.test(`an export without a snapshot can be imported if a collection is ${name}`, async (t) => {
-    for (const [kind, page] of [["list", 1], ["list", 2], ["hash", 2]] as const) {
-      await t.step(`before page ${page} of a ${kind}`, async () => {
-        await using source = new LoopbackCluster("source");
-        await using target = new LoopbackCluster("target");
-        await using client = await connect([source.url]);
-        await replace(client, kind, 12);
-        await client.set("later", 1);
-        const { node } = source;
-        node.takeConsistentCut = () => Promise.resolve(failureOf("feature-level"));
-        const readItems = node.readItems.bind(node);
-        let pages = 0;
-        let changed;
-        node.readItems = async (query, options) => {
-          if (++pages === page) changed = change(client);
-          // On a slow machine, the export repeats its request before the change has finished.
-          await changed;
-          return await readItems(query, options);
-        };
-        const { out } = await kv(source, "export");
-        const { code, err } = await run(["import", "-e", target.url], { stdin: out });
-        assertEquals(code, 0, err);
-        assertNotMatch(err, /The export had/);
-        assert(equal(valuesOf(target), valuesOf(source)), "the target differs from the source");
-      });
-    }
-  });
-}
 
 Deno.test("scan shows a placeholder for a large collection, and get suggests --items", async () => {
   await using cluster = new LoopbackCluster("source");

@@ -14,15 +14,14 @@ Deno.test("a deadline stays absolute and a TTL resumes, unless --expiry treats b
     { expiresAtMs: timeMs + minutes * MINUTE_MS },
     { wallDeadlineMs: backupMs + minutes * MINUTE_MS },
   ]);
-  const restore = (mode, keepsDeadlines = true) =>
+  const restore = (mode) =>
     writes.map((write) => {
-      const expiry = chooseExpiry(write, point, { mode, startMs, keepsDeadlines });
+      const expiry = chooseExpiry(write, point, { mode, startMs });
       if (expiry === undefined) return "gone";
       if (expiry.wallDeadlineMs === undefined) return Math.round(expiry.ttlMs / MINUTE_MS);
       return `at ${(expiry.wallDeadlineMs - startMs) / MINUTE_MS}`;
     });
   assertEquals(restore(undefined), ["gone", "gone", 10, "gone", 90, "at 30"]);
-  assertEquals(restore(undefined, false), ["gone", "gone", 10, "gone", 90, 30]);
   assertEquals(restore("restore-point"), ["gone", "gone", 10, 10, 90, 90]);
   assertEquals(restore("wall-clock"), ["gone", "gone", "gone", "gone", 30, "at 30"]);
 });

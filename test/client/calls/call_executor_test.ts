@@ -3,7 +3,6 @@
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
-import { Level } from "../../../src/base/levels.ts";
 import type { CallRequest } from "../../../src/client/calls/call.ts";
 import { CallExecutor } from "../../../src/client/calls/call_executor.ts";
 import { NeverSent } from "../../../src/client/calls/connect_errors.ts";
@@ -28,9 +27,17 @@ import {
   untilAborted,
 } from "../stubs.ts";
 
-const READ = { method: "GET", route: "/k", target: "/k", partition: 1, kind: "read" };
+const READ = {
+  method: "GET",
+  route: "/k",
+  target: "/k",
+  partition: 1,
+  kind: "read",
+  isSeparate: true,
+};
 const STALE = { ...READ, kind: "stale" };
 const WRITE = { ...READ, method: "PUT", kind: "session" };
+const BATCHED = { ...WRITE, isSeparate: false };
 const ONCE = { ...READ, method: "POST", partition: undefined, kind: "once" };
 
 /**
@@ -101,7 +108,6 @@ function setUpBatched(status, document, overrides = {}) {
     return { progress: new Progress(), abandon() {} };
   };
   const parts = setUp([], { batchTransport: { send }, ...overrides });
-  parts.routing.adopt(clusterMap({ epoch: 2, featureLevel: { level: Level.Calls } }));
   return { ...parts, counts };
 }
 
@@ -174,8 +180,8 @@ Deno.test("only stale reads carry the highest applied index", async () => {
   await caller.call(WRITE);
   await caller.call({ ...READ, kind: "stale" });
   assertEquals(sent.map((one) => [one["pontoon-session"], one["pontoon-min-applied"]]), [
-    ["id;seq=1;ack=0", undefined],
-    ["id;seq=2;ack=1", undefined],
+    ["id;seq=1;ack=0;quick", undefined],
+    ["id;seq=2;ack=1;quick", undefined],
     [undefined, "7"],
   ]);
 });
@@ -295,7 +301,7 @@ Deno.test("an abort in flight blames no node, and makes only a write unknown", a
 Deno.test("a write that is aborted before its batch is sent has no effect", async () => {
   const { caller, counts } = setUpBatched(200, {});
   const { signal, abort } = countedSignal();
-  const call = caller.call(WRITE, { signal });
+  const call = caller.call(BATCHED, { signal });
   abort();
   assertEquals([await failureOf(call), counts], ["aborted, none", []]);
 });
@@ -349,7 +355,7 @@ Deno.test("a rejection is unknown if fetch or a proxy may have sent the write tw
   // A batch is a POST, which a proxy does not resend.
   const { caller, routing, pool } = setUpBatched(403, { code: "no", outcome: "none" });
   routing.setLeader(1, pool.at("http://proxy"));
-  assertEquals(await failureOf(caller.call(WRITE)), "no, none");
+  assertEquals(await failureOf(caller.call(BATCHED)), "no, none");
 });
 
 Deno.test("a write is retried if its response is not JSON, and a read returns it", async () => {
@@ -413,7 +419,7 @@ Deno.test("a cross-partition write is registered in each of its partitions", asy
   const { caller, session, sent } = setUp();
   session.tryOpen(2);
   await caller.call({ ...WRITE, partitions: [1, 2] });
-  assertEquals(sent[0]["pontoon-session"], "id;seq=2;ack=0;scope=all");
+  assertEquals(sent[0]["pontoon-session"], "id;seq=2;ack=0;scope=all;quick");
 });
 
 Deno.test("callEach() returns errors in place, but throws a programming error", async () => {

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
-import { Level } from "../../../src/base/levels.ts";
 import { CallStream } from "../../../src/client/calls/call_stream.ts";
 import { connect } from "../../../src/client/client.ts";
 import { Api } from "../../http/harness.ts";
@@ -11,7 +10,6 @@ import { FakeRuntime } from "../fake_runtime.ts";
 /** Starts a node on a free port. `open` handles streaming requests. */
 function serve(open: (request: Request, api: Api) => Response | Promise<Response>) {
   const api = new Api();
-  api.node.level = Level.Calls;
   const seen = { open: 0, lines: 0 };
   const options = { port: 0, hostname: "127.0.0.1", onListen() {} };
   const server: Deno.HttpServer<Deno.NetAddr> = Deno.serve(options, async (request) => {

@@ -1,7 +1,6 @@
 // Checks the routing table: which maps it adopts, and what it keeps of the previous map.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { NodePool } from "../../../src/client/calls/node_pool.ts";
 import { Routing, UNKNOWN_PARTITION } from "../../../src/client/calls/routing.ts";
 import { clusterMap, routed } from "../stubs.ts";
@@ -9,18 +8,18 @@ import { clusterMap, routed } from "../stubs.ts";
 const names = (nodes) => nodes.map(({ url }) => new URL(url).host).join();
 const members = (...hosts) => hosts.map((name) => ({ nodeId: name, name, url: `http://${name}` }));
 
-Deno.test("a routing table reports the epoch and level of the newest map", () => {
+Deno.test("a routing table reports the epoch of the newest map", () => {
   const routing = new Routing(new NodePool(["a"]));
-  const state = () => [routing.hasMap, routing.epoch, routing.level, routing.takesCalls];
+  const state = () => [routing.hasMap, routing.epoch];
   assertEquals(routing.adopt(clusterMap({ members: [] })), false);
   assertEquals(routing.adopt(clusterMap({ routing: [] })), false);
-  assertEquals(state(), [false, -1, Level.First, false]);
+  assertEquals(state(), [false, -1]);
   assertEquals(routing.partitionOf("k"), UNKNOWN_PARTITION);
   assert(routing.adopt(clusterMap({ epoch: 0 })));
-  assertEquals(state(), [true, 0, Level.First, false]);
-  assert(routing.adopt(clusterMap({ epoch: 5, featureLevel: { level: Level.Calls } })));
+  assertEquals(state(), [true, 0]);
+  assert(routing.adopt(clusterMap({ epoch: 5 })));
   for (const epoch of [4, 5]) assertEquals(routing.adopt(clusterMap({ epoch })), false);
-  assertEquals(state(), [true, 5, Level.Calls, true]);
+  assertEquals(state(), [true, 5]);
   assertEquals([routing.partitionOf("k"), routing.partitions], [1, [1]]);
   assertThrows(() => routing.adopt(clusterMap({ clusterId: "two", epoch: 9 })), TypeError, "two");
 });

@@ -71,7 +71,7 @@ Deno.test("a separate request has only the headers that apply to it", () => {
   send({ kind: "stale" });
   send({ kind: "stale", partition: undefined });
   const put = { method: "PUT", target: "/key/a%2Fb", headers: { a: "b" }, body: "v" };
-  send(put, { ticket: session.tryOpen(1), isQuick: true }, false);
+  send(put, { ticket: session.tryOpen(1) }, false);
   assertEquals(requests.map(({ headers: { "pontoon-timeout-ms": _, ...rest } }) => rest), [
     {},
     { "pontoon-min-applied": "7" },
@@ -100,7 +100,7 @@ Deno.test("a batched call has its sequence in place, or in a header if it spans 
   for (const [request, partitions, expected] of cases) {
     const { send, lines, session, requests } = setUp();
     const ticket = partitions && session.tryOpen(...partitions);
-    send(request, { ticket, isBatched: true, isQuick: true });
+    send(request, { ticket, isBatched: true });
     await flush();
     assertEquals([lines[0].calls, requests], [[expected], []]);
   }

@@ -10,8 +10,8 @@ Deno.test("a blocked write wakes when its partition moves or at its deadline", a
   const timer = new ManualTimer();
   const session = new Session("id", timer);
   const [one, both] = [session.tryOpen(1)!, session.tryOpen(1, 2)!];
-  assertEquals(session.header(one, false), "id;seq=1;ack=0");
-  assertEquals(session.header(both, true), "id;seq=2;ack=0;scope=all;quick");
+  assertEquals(session.header(one), "id;seq=1;ack=0;quick");
+  assertEquals(session.header(both), "id;seq=2;ack=0;scope=all;quick");
   const waits = [session.whenMoved([3, 1], 9), session.whenMoved([2], 9)].map(observe);
   session.close(one);
   await settle();
@@ -32,7 +32,7 @@ Deno.test("a write is refused if any of its partitions is full, and uses no sequ
 Deno.test("a session without an ID chooses a random one and keeps it", () => {
   const [first, second] = [1, 2].map(() => new Session(undefined, new ManualTimer()));
   assertMatch(first.id, /^[\da-f]{32}$/);
-  assertEquals(first.header(first.tryOpen(1), false), `${first.id};seq=1;ack=0`);
+  assertEquals(first.header(first.tryOpen(1)), `${first.id};seq=1;ack=0;quick`);
   assertNotEquals(first.id, second.id);
 });
 
@@ -42,15 +42,15 @@ Deno.test("a cross-partition write acknowledges the minimum over its partitions 
   const first = session.tryOpen(1)!;
   const second = session.tryOpen(2)!;
   const both = session.tryOpen(2, 1)!;
-  assertEquals(session.header(both, false), `${id};seq=3;ack=0;scope=all`);
+  assertEquals(session.header(both), `${id};seq=3;ack=0;scope=all;quick`);
   session.close(first);
-  assertEquals(session.header(both, true), `${id};seq=3;ack=1;scope=all;quick`);
+  assertEquals(session.header(both), `${id};seq=3;ack=1;scope=all;quick`);
   session.close(second);
   // The open write must not be acknowledged in either partition.
   const later = session.tryOpen(1)!;
-  assertEquals(session.header(later, false), `${id};seq=4;ack=2`);
+  assertEquals(session.header(later), `${id};seq=4;ack=2;quick`);
   session.close(both);
-  assertEquals(session.header(later, false), `${id};seq=4;ack=3`);
+  assertEquals(session.header(later), `${id};seq=4;ack=3;quick`);
 });
 
 Deno.test("a blocked write wakes when its signal aborts, and leaves no timer", async () => {

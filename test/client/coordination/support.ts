@@ -20,5 +20,5 @@ export function scripted(...steps) {
 
 /** Returns a caller whose long polls get each of `steps` in turn. */
 export function pollingCaller(...steps) {
-  return { call: scripted(...steps), routing: { takesCalls: true, partitionOf: () => 1 } };
+  return { call: scripted(...steps), routing: { partitionOf: () => 1 } };
 }

@@ -6,7 +6,6 @@ import { Outage } from "../../../src/client/coordination/outage.ts";
 import { PontoonError } from "../../../src/client/error.ts";
 import { flush } from "../../support/virtual_clock.ts";
 import { sdkError } from "../stubs.ts";
-import { VirtualTime } from "../virtual_time.ts";
 import { scripted } from "./support.ts";
 
 const NEVER = new AbortController().signal;
@@ -16,17 +15,6 @@ function createWaiter(entries = BEHIND, isFirst = false) {
   const lost = new AbortController();
   const heartbeat = { signal: lost.signal, lose: (why) => lost.abort(new Error(why)), hold() {} };
   return { kv: { list: () => entries }, key: "mine", isFirst, heartbeat };
-}
-
-/** Returns a client of a cluster that rejects leases with `code`. */
-function withoutLeases(code, committed = { ok: true, revision: 7 }) {
-  const steps = [];
-  const atomic = {
-    check: (...given) => steps.push(given) && atomic,
-    set: (...given) => steps.push(given) && atomic,
-    commit: scripted(committed),
-  };
-  return { steps, txn: scripted(sdkError(code)), atomic: () => atomic, delete: scripted({}) };
 }
 
 Deno.test("a waiter is the head if it found the queue empty or has the oldest entry", async () => {
@@ -39,42 +27,6 @@ Deno.test("a waiter is the head if it found the queue empty or has the oldest en
   for (const [entries, isFirst, expected] of rows) {
     assertEquals(await isHead(createWaiter(entries, isFirst), {}), expected);
   }
-});
-
-Deno.test("without leases, a waiter is a key with its own TTL", async () => {
-  using _time = new VirtualTime();
-  for (const code of ["feature-level", "invalid-body"]) {
-    const kv = withoutLeases(code);
-    const { key, token, guard, isFirst, heartbeat } = await enqueue(kv, "lock", "q", "v", {
-      ttlMs: 900,
-    });
-    assertEquals([token, guard, isFirst], [7, { key, exists: true }, false]);
-    assertEquals(kv.steps, [[{ key, revision: 0 }], [key, "v", { ttlMs: 900 }]]);
-    await heartbeat.leave();
-    assertEquals(kv.delete.calls, [[key, { timeoutMs: 900 }]]);
-  }
-  const taken = withoutLeases("feature-level", { ok: false });
-  await assertRejects(() => enqueue(taken, "lock", "q", "v", {}), Error, "already exists");
-});
-
-Deno.test("a waiter with its own TTL is lost unless a touch finds its key", async () => {
-  using time = new VirtualTime();
-  for (const [ok, found] of [[true, true], [true, false], [false, true]]) {
-    const kv = { ...withoutLeases("feature-level"), touch: scripted({ ok, found }) };
-    const { key, heartbeat } = await enqueue(kv, "lock", "q", "v", { ttlMs: 900 });
-    await time.advance(300);
-    assertEquals(kv.touch.calls[0].slice(0, 2), [key, 900]);
-    assertEquals(heartbeat.signal.aborted, !(ok && found));
-  }
-});
-
-Deno.test("a waiter with its own TTL keeps its place when the cluster gains leases", async () => {
-  using _time = new VirtualTime();
-  const kv = { ...withoutLeases("feature-level"), touch: scripted({ ok: true, found: true }) };
-  const waiter = await enqueue(kv, "lock", "q", "v", {});
-  kv.list = () => [{ key: waiter.key, createRevision: waiter.token }];
-  const ask = scripted(sdkError("no-lease"));
-  assertEquals(await waitUntilHeld(waiter, ask, new Outage("It", {}), NEVER), true);
 });
 
 Deno.test("an entry that may have been created is removed after the error", async () => {

@@ -1,12 +1,12 @@
 // Compatibility test. Runs one program with an old SDK against the current cluster, and with the
 // current SDK against an old cluster.
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { pathToFileURL } from "node:url";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
-import { buildRelease, commitNamed, RELEASES } from "../../support/earlier_version.ts";
+import { buildRelease, commitNamed, PEER_RELEASES } from "../../support/earlier_version.ts";
 
 async function program(kv: Kv): Promise<unknown[]> {
   const { revision } = await kv.set("a", { n: 1 });
@@ -71,7 +71,7 @@ async function passLock(holder: Kv, waiter: Kv): Promise<void> {
 let now: TestCluster | undefined;
 Deno.test.afterAll(() => now?.[Symbol.asyncDispose]());
 
-for (const { version, commit: name } of RELEASES) {
+for (const { version, commit: name } of PEER_RELEASES) {
   const commit = commitNamed(name);
   if (commit === undefined) console.log(`skipped: commit ${name} is not in this clone's history`);
   Deno.test({
@@ -90,31 +90,8 @@ for (const { version, commit: name } of RELEASES) {
       const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
       await using earlier = await sdk.connect(now.nodes[0].http);
       assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
-      if (earlier.lock === undefined) return; // The first release has no locks.
       await passLock(earlier, current);
       await passLock(current, earlier);
     },
   });
 }
-
-const VERSION_0_7 = commitNamed("059d2d42");
-
-Deno.test({
-  name: "with the SDK of 0.7.0, the transactions of one order can share an idempotencyKey",
-  ignore: VERSION_0_7 === undefined,
-  async fn() {
-    now ??= TestCluster.start({ nodes: 1 });
-    const sdk = await import(pathToFileURL(`${buildRelease(VERSION_0_7)}/src/client/mod.ts`).href);
-    await now.ready();
-    const order = async (kv, id) => {
-      const options = { idempotencyKey: id };
-      await kv.atomic().increment(`${id}/stock`, -1).set(id, "reserved").commit(options);
-      await kv.atomic().increment(`${id}/charged`, 60).set(id, "paid").commit(options);
-      return (await kv.getMany([`${id}/stock`, `${id}/charged`, id])).map(({ value }) => value);
-    };
-    await using earlier = await sdk.connect(now.nodes[0].http);
-    for (let i = 0; i < 2; i++) assertEquals(await order(earlier, "order-1"), ["-1", "60", "paid"]);
-    await using current = await connect(now.nodes[0].http);
-    await assertRejects(() => order(current, "order-2"), Error, 'already written "order-2"');
-  },
-});

@@ -1,16 +1,15 @@
 // Tests how the accesses of earlier runs determine the plan of the next run.
 
-import { assert, assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { assertEquals } from "@std/assert";
 import { TRANSACT_KEYS_MAX, TRANSACT_RANGES_MAX } from "../../../src/client/limits.ts";
 import { type Accesses, Footprint } from "../../../src/client/transact/footprint.ts";
-import { numbered, routingAt, run } from "./support.ts";
+import { numbered, ROUTING, run } from "./support.ts";
 
-function plan(runs: Accesses[], { level = NEWEST_LEVEL as number, isContended = false } = {}) {
+function plan(runs: Accesses[], { isContended = false } = {}) {
   const footprint = new Footprint();
   return runs.map((accesses, i) => {
     footprint.add(accesses, false);
-    return footprint.plan(routingAt(level) as never, i + 1, isContended);
+    return footprint.plan(ROUTING as never, i + 1, isContended);
   });
 }
 
@@ -29,9 +28,6 @@ Deno.test("a writing transaction reserves all that its runs used after two confl
       ],
     },
   ]);
-  assertEquals(plan(runs, { level: Level.RangeComparisons - 1 })[1], {});
-  assertEquals(plan(runs, { level: Level.Reservations - 1 })[1], { prefetch: ["b"] });
-  assert(plan(runs, { level: Level.Reservations })[1].reserve);
 });
 
 Deno.test("a footprint counts guards as commits, and forgets old ranges at its limit", () => {

@@ -1,6 +1,7 @@
 // Tests the receipt that makes a transaction with an idempotency key run once.
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { TRANSACT_OPERATIONS_MAX } from "../../../src/client/limits.ts";
 import { readReceipt, writeReceipt } from "../../../src/client/transact/receipt.ts";
 import type { Transaction, TransactOptions } from "../../../src/client/transact/types.ts";
 import { begin, finding, page, remaining, start } from "./support.ts";
@@ -43,8 +44,9 @@ Deno.test("a receipt lasts a day by default, and names no key of its own partiti
   assertEquals(tx.writes.operations[1], put);
 });
 
-Deno.test("a replay reads the written keys in requests that older nodes accept", async () => {
-  for (const [count, sizes] of [[0, []], [128, [128]], [129, [128, 1]]]) {
+Deno.test("a replay reads the written keys in requests that fit a transaction", async () => {
+  const max = TRANSACT_OPERATIONS_MAX;
+  for (const [count, sizes] of [[0, []], [max, [max]], [max + 1, [max, 1]]]) {
     const value = { result: 7, keys: new Array(count).fill("YQ") };
     const { caller, reader, sent } = begin([finding({ value, contentType })]);
     assertEquals(await readReceipt(caller, reader, "id", remaining), value);

@@ -1,13 +1,10 @@
-// Tests one request of a transaction: its retries and its dependence on the feature level.
+// Tests one request of a transaction, and its retries.
 
-import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
-import { PontoonError } from "../../../src/client/error.ts";
-import { TRANSACT_ITEMS_MAX_RELEASED } from "../../../src/client/limits.ts";
+import { assertEquals } from "@std/assert";
 import { sendTxn } from "../../../src/client/transact/send_txn.ts";
 import type { TxnDocument } from "../../../src/client/txn.ts";
 import { sdkError } from "../stubs.ts";
-import { numbered, remaining, scripted } from "./support.ts";
+import { remaining, scripted } from "./support.ts";
 
 const GET = { op: "get", key: "k" };
 const RANGE = { start: "a", end: "b", others: false };
@@ -34,50 +31,15 @@ Deno.test("a commit that is too large is retried only while expired keys are the
   }
 });
 
-Deno.test("a malformed request is blamed on the feature level only if it needs a newer one", async () => {
-  const comparing = (count: number) => ({
-    if: numbered(count).map((key) => ({ key, revision: 0 })),
-  });
-  const leased = { if: [{ key: "k", lease: 1 }] };
-  const cases: [TxnDocument, number, string][] = [
-    [comparing(TRANSACT_ITEMS_MAX_RELEASED), Level.First, "invalid-body"],
-    [comparing(TRANSACT_ITEMS_MAX_RELEASED + 1), Level.First, "more than 128 keys"],
-    [leased, Level.RangeComparisons - 1, "use a lease as a guard"],
-    [leased, Level.RangeComparisons, "invalid-body"],
-  ];
-  for (const [document, level, message] of cases) {
-    const { caller } = scripted([sdkError("invalid-body")], level);
-    await assertRejects(() => sendTxn(caller, document, remaining), PontoonError, message);
-  }
-});
-
-Deno.test("a read is unlogged from the level of range comparisons, and a write never", async () => {
+Deno.test("a read is unlogged, and a write never", async () => {
   const rows = [
-    [{ then: [GET] }, Level.RangeComparisons, true],
-    [{ if: [RANGE] }, Level.RangeComparisons, true],
-    [{ then: [GET] }, Level.RangeComparisons - 1, undefined],
-    [{ then: [GET, { op: "delete", key: "k" }] }, Level.RangeComparisons, undefined],
+    [{ then: [GET] }, true],
+    [{ if: [RANGE] }, true],
+    [{ then: [GET, { op: "delete", key: "k" }] }, undefined],
   ];
-  for (const [document, level, unlogged] of rows) {
-    const { caller, requests } = scripted([], level);
+  for (const [document, unlogged] of rows) {
+    const { caller, requests } = scripted();
     await sendTxn(caller, document, remaining);
     assertEquals([requests[0].unlogged, requests[0].timeoutMs], [unlogged, 9000]);
-  }
-});
-
-Deno.test("an old cluster's rejection names the missing feature and keeps its cause", async () => {
-  const rows = [
-    [{ if: [RANGE] }, "list keys"],
-    [{ then: numbered(129).map(() => GET) }, "more than 128 keys"],
-  ];
-  for (const [document, feature] of rows) {
-    const cause = sdkError("invalid-body", { outcome: "unknown" });
-    const { caller } = scripted([cause], 3);
-    const error = await assertRejects(
-      () => sendTxn(caller, document, remaining),
-      PontoonError,
-      feature,
-    );
-    assertEquals([error.code, error.outcome, error.cause], ["feature-level", "unknown", cause]);
   }
 });

@@ -1,7 +1,6 @@
 // Tests the requests by which the reads of one run see one consistent state.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { PontoonError } from "../../../src/client/error.ts";
 import { TRANSACT_KEYS_MAX, TRANSACT_RANGES_MAX } from "../../../src/client/limits.ts";
 import { ABSENT } from "../../../src/client/transact/read_set.ts";
@@ -48,18 +47,11 @@ Deno.test("a run reads keys and lists ranges up to their limits", async () => {
   await assertRejects(() => tx.get("excess"), RangeError, "keys");
 });
 
-Deno.test("a large read set is validated lazily from the level of range comparisons", async () => {
-  for (
-    const [level, since] of [
-      [Level.RangeComparisons, { 2: 4 }],
-      [Level.RangeComparisons - 1, undefined],
-    ]
-  ) {
-    const { reader, sent } = begin([], {}, level);
-    await Promise.all(numbered(33).map((key) => reader.get(key)));
-    await reader.get("a");
-    assertEquals([sent.length, sent[1].since], [2, since]);
-  }
+Deno.test("a large read set is validated lazily", async () => {
+  const { reader, sent } = begin();
+  await Promise.all(numbered(33).map((key) => reader.get(key)));
+  await reader.get("a");
+  assertEquals([sent.length, sent[1].since], [2, { 2: 4 }]);
 });
 
 Deno.test("a read whose validation fails is a conflict, and still counts as asked for", async () => {

@@ -1,6 +1,5 @@
 // A scripted cluster for the tests of `kv.transact` and its parts.
 
-import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { ConflictQueue } from "../../../src/client/transact/conflict_queue.ts";
 import { RunClaim } from "../../../src/client/transact/run_claim.ts";
 import { SnapshotReader } from "../../../src/client/transact/snapshot_reader.ts";
@@ -9,7 +8,7 @@ import { BufferedTransaction } from "../../../src/client/transact/transaction.ts
 import { callResponse, ManualTimer } from "../stubs.ts";
 
 export const CONFLICT = { succeeded: false };
-export const routingAt = (level) => ({ level, partitions: [1, 2], partitionOf: () => 2 });
+export const ROUTING = { partitions: [1, 2], partitionOf: () => 2 };
 export const numbered = (count) => Array.from({ length: count }, (_, i) => `k${i}`);
 export const remaining = () => ({ timeoutMs: 9000 });
 
@@ -40,7 +39,7 @@ export function finding(...records) {
  * Returns a caller whose requests get each of `steps`, an error or response fields, and then find
  * nothing. `sent` summarizes the requests and pauses, and `requests` has them with their options.
  */
-export function scripted(steps = [], level = NEWEST_LEVEL) {
+export function scripted(steps = []) {
   const [sent, requests, pausesMs] = [[], [], []];
   const call = async (request, options) => {
     const { method, target, body } = request;
@@ -53,7 +52,7 @@ export function scripted(steps = [], level = NEWEST_LEVEL) {
     return callResponse({ succeeded: true, revision: 0, results, ...step });
   };
   const caller = {
-    routing: { ...routingAt(level), partitionOf: (key) => key.startsWith("far") ? 1 : 2 },
+    routing: { ...ROUTING, partitionOf: (key) => key.startsWith("far") ? 1 : 2 },
     call,
     execute: (make, options) => call(make(), options),
     runRounds: (send) => send(),
@@ -69,16 +68,16 @@ export function scripted(steps = [], level = NEWEST_LEVEL) {
 }
 
 /** Begins one run with the given plan. */
-export function begin(steps = [], plan = {}, level = NEWEST_LEVEL) {
-  const script = scripted(steps, level);
+export function begin(steps = [], plan = {}) {
+  const script = scripted(steps);
   const claim = new RunClaim(script.caller, remaining, plan);
   const reader = new SnapshotReader(script.caller, remaining, claim, plan.prefetch);
   return { ...script, claim, reader, tx: new BufferedTransaction(reader, false) };
 }
 
 /** Starts `kv.transact` against scripted responses. */
-export function start(steps, callback, options = {}, { level, queue } = {}) {
-  const script = scripted(steps, level);
+export function start(steps, callback, options = {}, { queue } = {}) {
+  const script = scripted(steps);
   const timer = new ManualTimer();
   const result = transact(
     script.caller,

@@ -1,7 +1,6 @@
 // Tests the retry loop of `kv.transact`: its deadline, backoff, queueing and commit.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { GuardError, PontoonError } from "../../../src/client/error.ts";
 import { flush } from "../../support/virtual_clock.ts";
 import { countedSignal, sdkError, settle } from "../stubs.ts";
@@ -112,30 +111,4 @@ Deno.test("a callback's error ends the transaction and releases its snapshot", a
   await assertRejects(() => result, Error, "mine");
   assertEquals(sent.at(-1), "DELETE /keys/moment?snapshot=s");
   await assertRejects(() => saved.get("k"), TypeError, "after its callback ended");
-});
-
-Deno.test("only on an old cluster is a failed operation checked for a stale read", async () => {
-  const old = Level.RangeComparisons - 1;
-  const problem = { operation: 0 };
-  const failed = sdkError("out-of-range", { problem });
-  const rows = [
-    [old, [failed, CONFLICT], undefined, 6],
-    [old, [failed, {}], "out-of-range", 3],
-    [Level.RangeComparisons, [failed], "out-of-range", 2],
-    [old, [sdkError("forbidden", { problem: {} })], "forbidden", 2],
-    [old, [sdkError("timeout", { problem, outcome: "unknown" })], "timeout", 2],
-    [old, [Object.assign(new Error("foreign"), { problem, outcome: "none" })], "foreign", 2],
-  ];
-  for (const [level, steps, message, count] of rows) {
-    const { result, sent } = start(
-      [{}, ...steps],
-      async (tx) => {
-        await tx.get("a");
-        tx.increment("k");
-      },
-      {},
-      { level },
-    );
-    assertEquals([await result.catch((error) => error.message), sent.length], [message, count]);
-  }
 });

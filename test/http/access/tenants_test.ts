@@ -3,10 +3,8 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import { Level } from "../../../src/base/levels.ts";
 import { AccessControl, TokenTable } from "../../../src/http/access/mod.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
-import { Store } from "../../../src/store/mod.ts";
 import { Api, rawRequest, readResponse } from "../harness.ts";
 
 const digest = new NodeDigest();
@@ -15,7 +13,6 @@ const SESSION = "0123456789abcdef0123456789abcdef";
 /** Returns an API with tokens, and a function that sends a request with one of their secrets. */
 function withTokens() {
   const api = new Api();
-  api.node.store.replace(new Store(undefined, Level.Owners).freeze());
   const entries = {
     a: { name: "a", prefixes: ["a/", "shared/"] },
     b: { name: "b", prefixes: ["b/", "shared/"] },
@@ -103,9 +100,12 @@ Deno.test("a retry that spans the upgrade takes effect once", async () => {
   const { api, send } = withTokens();
   const add = async () =>
     (await send("a", "POST /key/a%2Fn/increment", {}, { "idempotency-key": "1" })).json.value;
-  api.node.level = Level.Owners - 1;
+  // Releases before 0.2.0 stored a result without its owner.
+  const { write } = api.node;
+  api.node.write = (command, { owner: _, ...idempotency }, options) =>
+    write.call(api.node, command, idempotency, options);
   const first = await add();
-  api.node.level = Level.Owners;
+  api.node.write = write;
   assertEquals([first, await add()], ["1", "1"]);
 });
 

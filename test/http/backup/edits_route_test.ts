@@ -1,6 +1,7 @@
 // Tests the command that `POST /cluster/edits` writes, and how it reports each result.
 
 import { assertEquals } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { EDITS_TYPE } from "../../../src/backup/mod.ts";
 import { CONTENT_TYPE_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { replayEdits } from "../../../src/http/backup/edits_route.ts";
@@ -22,7 +23,7 @@ const FAILURE = createFailure("not-leader", "none", { leaderHttp: "h:1" });
 
 /** Replays an edit of a list at revision 5, with `change` applied to the query. */
 async function replay(change = {}, members = {}, headers = {}) {
-  const store = new Store();
+  const store = new Store(undefined, NEWEST_LEVEL);
   const command = { kind: "txn", compares: [], then: [{ ...EDIT, isNew: true }], else: [] };
   store.applyEnvelope(5, { timeMs: 0, command: { ...command, limits: txnLimits(1024) } });
   const deps = createDeps({

@@ -45,7 +45,7 @@ Deno.test("a failure affects one partition, unless a smaller read may avoid it",
   }, [
     [() => createFailure("no-leader"), ["no-leader,far,no-leader", ["far"]]],
     [() => Promise.reject(new Error("fault")), ["fault,far,fault", ["far"]]],
-    ...["read-too-large", "feature-level", "value-damaged"]
+    ...["read-too-large", "value-damaged"]
       .map((code) => [() => createFailure(code), [undefined, []]]),
   ]));
 

@@ -1,7 +1,6 @@
 // Tests the server-side lock recipe on a scripted queue, in which the waiter's token is 20.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { LockService } from "../../../src/http/coordination/lock_service.ts";
 import { countedSignal, observe } from "../../client/stubs.ts";
 import { flush } from "../../support/virtual_clock.ts";
@@ -135,15 +134,6 @@ Deno.test("the head stays when the token of its request is revoked", async () =>
   const { node, locks, waiter } = setUp(20);
   node.scripts.scanPage.push(FORBIDDEN);
   assertEquals([await locks.turnOrLeave(waiter, 100), node.writes], [FORBIDDEN, []]);
-});
-
-Deno.test("below level 26, an entry that other attempts may share is rewritten at its grant", async () => {
-  const { node, locks, started } = setUp(20);
-  node.levelOf = () => Level.OneCluster;
-  const request = { value: 1, ttlMs: 900, waitMs: 100 };
-  assertEquals((await started(locks.acquire(PREFIX, request, { key: "k" }, {}))).value, HELD);
-  const { kind, key } = node.writes.at(-1).command.then.at(-1);
-  assertEquals([kind, key], ["touch", entryOf(20).key]);
 });
 
 Deno.test("a waiter that reaches the head while it is being removed gets the lock", async () => {

@@ -1,7 +1,6 @@
 // Tests when the guard of a lock is replaced with a comparison of its holder's key.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { TXN_RANGE_COMPARES_MAX } from "../../../src/base/limits.ts";
 import { isLockGuard, resolveLockGuards } from "../../../src/http/txn/lock_guards.ts";
 import { assertRows, createFailure, createService, FORWARD } from "../unit_fixtures.ts";
@@ -41,18 +40,16 @@ Deno.test("a guard becomes a comparison of its holder's key, or of an absent key
 });
 
 Deno.test("guards are replaced only if that lets the transaction span partitions", () => {
-  const level = Level.RangeComparisons;
-  return assertRows(async (more, level) => {
-    const service = Object.assign(createHeld(), { level });
+  return assertRows(async (more) => {
+    const service = createHeld();
     return (await resolveLockGuards(createTxn(more), service, FORWARD)).compares[0].target;
   }, [
-    [{}, level, "exists"],
-    [{}, level - 1, "prefix"],
-    [{ then: [{ kind: "delete", key: "a" }] }, level, "prefix"],
-    [{ then: [], else: [{ kind: "get", key: "far" }] }, level, "exists"],
-    [{ compares: [GUARD, { ...GUARD, key: "{t}" }] }, level, "prefix"],
-    [{ compares: Array(TXN_RANGE_COMPARES_MAX).fill(GUARD) }, level, "exists"],
-    [{ compares: Array(TXN_RANGE_COMPARES_MAX + 1).fill(GUARD) }, level, "prefix"],
+    [{}, "exists"],
+    [{ then: [{ kind: "delete", key: "a" }] }, "prefix"],
+    [{ then: [], else: [{ kind: "get", key: "far" }] }, "exists"],
+    [{ compares: [GUARD, { ...GUARD, key: "{t}" }] }, "prefix"],
+    [{ compares: Array(TXN_RANGE_COMPARES_MAX).fill(GUARD) }, "exists"],
+    [{ compares: Array(TXN_RANGE_COMPARES_MAX + 1).fill(GUARD) }, "prefix"],
   ]);
 });
 

@@ -1,7 +1,7 @@
 // Checks which lack of CPU time a node reports, whose reports it heeds, and with what effects.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { CpuPressure, PRESSURE_DATAGRAM } from "../../../src/node/admission/cpu_pressure.ts";
 
 /** The flags of a report, as the peer protocol defines them. */
@@ -10,7 +10,7 @@ const [SLOW, QUEUEING, BEHIND] = [1, 2, 4];
 /** Creates a node of a cluster with the voters a, b and c, and a read replica. */
 function setUp(nodeId = "a") {
   const sent = [];
-  const versions = { a: Level.Unattended, b: Level.Unattended, c: Level.Unattended };
+  const versions = { a: NEWEST_LEVEL, b: NEWEST_LEVEL, c: NEWEST_LEVEL };
   const members = [..."abc"].map((nodeId) => ({ nodeId }));
   members.push({ nodeId: "reader", role: "read-replica" });
   const pressure = new CpuPressure({
@@ -31,9 +31,9 @@ function setUp(nodeId = "a") {
   return { pressure, sent, versions, tick, hear };
 }
 
-Deno.test("a lasting lack of CPU time is reported, but not to nodes of an earlier release", () => {
+Deno.test("a lasting lack of CPU time is reported, but only to linked nodes", () => {
   const { sent, versions, tick } = setUp();
-  versions.c--;
+  delete versions.c;
   assertEquals(tick(1, 20).isBusy, false);
   tick(500);
   tick(0, 20);

@@ -1,6 +1,7 @@
 // Tests of freezing a partition for a backup, and of salvaging a partition that has no leader.
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { DISK_FULL, failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { freezePartition, salvagePartition } from "../../../src/node/cuts/backup_source.ts";
 import { EntryType, NONE } from "../../../src/raft/mod.ts";
@@ -14,7 +15,7 @@ const UNHEALTHY = { ...NOT_LEADER, detail: "this node has no healthy replica of 
 
 function createHosted() {
   const calls = new CallLog();
-  const driver = new Driver();
+  const driver = new Driver(NEWEST_LEVEL);
   driver.put("applied");
   const entries = [];
   const prefetcher = { prefetch: () => {}, run: (apply) => apply(), ...calls.spies("release") };

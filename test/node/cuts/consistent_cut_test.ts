@@ -1,7 +1,6 @@
 // Tests of the consistent-cut coordinator: validation, retries and errors.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { CutCoordinator, type CutCoordinatorDeps } from "../../../src/node/cuts/consistent_cut.ts";
 import { CallLog, createStub, OVERLOADED, peek } from "../doubles.ts";
@@ -30,7 +29,7 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
     nodeId: "a",
     bootNonce: 1,
     ...ALONE,
-    service: { levelOf: () => Level.ConsistentCuts },
+    service: {},
     router: {
       read: (_kind, partition, read) => {
         if (read.since !== undefined && probes.at(-1)!.since === undefined) {
@@ -57,7 +56,9 @@ Deno.test("a cut is retried until no partition changes between the two rounds", 
   });
   assertEquals(await find(), [31, 32]);
   assertEquals(new Set(probes.map(({ id }) => id)).size, 3, "each attempt has a unique ID");
-  const holds = probes.filter(({ since }) => since === undefined).map(({ holdMs }) => holdMs);
+  const holds = probes.filter(({ since, isTurn }) => since === undefined && !isTurn).map((
+    { holdMs },
+  ) => holdMs);
   assertEquals(holds, [100, 100, 200, 200, 400, 400]);
 });
 
@@ -69,13 +70,10 @@ Deno.test("a cut fails and names the partitions that keep changing", async () =>
   assertStringIncludes(found.detail, "in partition 2");
 });
 
-Deno.test("a cut fails immediately without a leader or below its feature level", async () => {
-  const { probes, find } = rig();
+Deno.test("a cut fails immediately without a leader", async () => {
+  const { find } = rig();
   const lost = failure("no-leader", "none", "no leader");
   assertEquals(await find({ router: { read: () => Promise.resolve(lost) } }), lost);
-  const older = await find({ service: { levelOf: () => Level.LargeCollections } });
-  assert(!Array.isArray(older));
-  assertEquals([older.code, probes.length], ["feature-level", 0]);
 });
 
 Deno.test("each failed attempt at a snapshot releases the views that it took", async () => {
@@ -88,7 +86,6 @@ Deno.test("each failed attempt at a snapshot releases the views that it took", a
     bootNonce: 1,
     ...ALONE,
     service: {
-      levelOf: () => Level.ConsistentCuts,
       releaseSnapshot: (name) => released.push(name),
     },
     router: {
@@ -105,12 +102,12 @@ Deno.test("each failed attempt at a snapshot releases the views that it took", a
 const STILL = { ok: true, appliedIndex: 3, isStill: true };
 
 /** Starts a cut whose probes stay open until the test answers them. */
-function startCut({ partitions = [1, 2], level = Level.Reservations, timeoutMs = 2000, holders }) {
+function startCut({ partitions = [1, 2], timeoutMs = 2000, holders }) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const read = createStub((_, partition, { holdMs, waitMs, joins, since }) => {
     return since === undefined ? [partition, holdMs, waitMs, joins] : [partition, "check"];
   });
-  const service = { levelOf: () => level, ...calls.spies("releaseSnapshot") };
+  const service = calls.spies("releaseSnapshot");
   const random = { float: () => 0.5 };
   const deps = { clock, random, nodeId: "a", bootNonce: 1, service, router: { read }, ...ALONE };
   const keeps = holders !== undefined;
@@ -118,12 +115,7 @@ function startCut({ partitions = [1, 2], level = Level.Reservations, timeoutMs =
   return { clock, calls, read, cut };
 }
 
-Deno.test("a cut queues at its first partition from level 24 on, and then joins the others", async () => {
-  const older = startCut({ level: Level.Reservations - 1 });
-  assertEquals(
-    older.read.open(),
-    [1, 2].map((partition) => [partition, 100, undefined, undefined]),
-  );
+Deno.test("a cut queues at its first partition, and then joins the others", async () => {
   const { read, cut, calls } = startCut({ holders: 2 });
   assertEquals(read.open(), [[1, 100, 1500, false]]);
   await read.answer(STILL);

@@ -1,12 +1,10 @@
 // Tests of how read-only transactions share cuts, and of the release of cuts that nobody awaits.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { CUTS_WAITING_MAX, SNAPSHOT_HOLDERS_MAX } from "../../../src/base/limits.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { SharedSnapshots } from "../../../src/node/cuts/shared_snapshots.ts";
 import { createVirtualTime } from "../job_harness.ts";
-import { peek } from "../doubles.ts";
 
 /** Creates the queue. A cut takes 100 ms, and is named after its start and number of holders. */
 function createSnapshots(...failures: object[]) {
@@ -17,7 +15,6 @@ function createSnapshots(...failures: object[]) {
     return new Promise((resolve) => clock.setTimer(100, () => resolve(found)));
   };
   const service = {
-    levelOf: (partition: number) => Level.Reservations - Number(partition < 0),
     releaseSnapshot: (id: string) => released.push(id),
   };
   const snapshots = new SharedSnapshots({ clock, service, cuts: { find } } as never);
@@ -67,8 +64,4 @@ Deno.test("the holders of a cut and the cuts of an owner are limited", async () 
     const ids = await settle(...pins, pin([1], {}, "b"));
     assertEquals([ids.indexOf("overloaded"), ids.at(-1)], [limit, "1@0"]);
   }
-});
-
-Deno.test("no snapshot is taken while one partition is below the feature level", async () => {
-  assertEquals(await peek(createSnapshots().pin([1, -1])), "feature-level");
 });

@@ -17,7 +17,7 @@ const COMMANDS = {
 
 /** Returns the rejection of each command, which is undefined if it is admitted. */
 function check(
-  { own = "ok", needed = "ok", fitsFlush = true, fitsEviction, isCold, isAtReserve },
+  { own = "ok", needed = "ok", fitsFlush = true, fitsEviction, isCold },
   commands = COMMANDS,
 ) {
   const store = {
@@ -31,7 +31,6 @@ function check(
       fitsFlush,
     },
     hosting: { data: () => ({ data: { store } }) },
-    peerShortages: { hasFollowerAtReserve: () => isAtReserve },
     queueGrowth: { findStage: () => "results" },
     memberDisks: { findNeededState: () => needed },
   };
@@ -73,7 +72,6 @@ Deno.test("a low disk admits the move of a cold value while it can evict the cop
 Deno.test("the disk of a needed follower limits the writes too", () => {
   assertEquals(listAdmitted({ needed: "short" }), "drain remove flush");
   assertEquals(listAdmitted({ needed: "critical" }), "remove flush");
-  assertEquals(listAdmitted({ isAtReserve: true }), "shorten drain remove flush");
 });
 
 Deno.test("a rejection says whose disk is full", () => {

@@ -2,7 +2,6 @@
 
 import { assertEquals, assertLess } from "@std/assert";
 import { planSuccession } from "../../../src/node/hosting/succession.ts";
-import { Level } from "../../../src/base/levels.ts";
 
 const NODES = [..."abcde"];
 
@@ -10,7 +9,7 @@ const NODES = [..."abcde"];
 function listFirstTurns(weights, down = []) {
   const replicas = NODES.map((nodeId) => ({ nodeId }));
   const topology = {
-    map: { level: Level.Distance, leaderPlacement: "gathered", partitions: [{ replicas }] },
+    map: { leaderPlacement: "gathered", partitions: [{ replicas }] },
     index: { replicaSets: [0] },
     member: (nodeId) => ({ weight: weights[NODES.indexOf(nodeId)] }),
   };

@@ -1,7 +1,6 @@
 // Tests of the response of `GET /cluster`.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { clusterView } from "../../../src/node/report/cluster_view.ts";
 import { FollowerLag } from "../../../src/node/report/follower_lag.ts";
 import {
@@ -82,18 +81,10 @@ Deno.test("a draining member is drained without replicas, and a read replica at 
 });
 
 Deno.test("the leader placement states its reason", () => {
-  const needsLevel = `gathering needs feature level ${Level.Reservations}`;
   const isOld = "this cluster was created before 0.8.0; see kv leaders gathered";
   const rows = [
-    [{ level: Level.Reservations - 1 }, "spread", "auto", needsLevel],
     [{}, "spread", "auto", isOld],
-    [{ transactionsDominate: true, level: Level.OneCluster }, "spread", "auto", isOld],
-    [
-      { transactionsDominate: true, level: Level.Reservations },
-      "gathered",
-      "auto",
-      "cross-partition transactions dominate",
-    ],
+    [{ transactionsDominate: true }, "spread", "auto", isOld],
     [
       { gathersWhileSmall: true, leaderPlacement: "spread" },
       "spread",
@@ -103,7 +94,7 @@ Deno.test("the leader placement states its reason", () => {
     [{ leaderPlacement: "gathered" }, "gathered", "gathered", "fixed by the setting"],
   ];
   for (const [changes, placement, setting, reason] of rows) {
-    const map = createMap(undefined, { level: Level.Reservations, ...changes });
+    const map = createMap(undefined, changes);
     assertEquals(viewOf(map).leaderPlacement, { placement, setting, reason });
   }
 });

@@ -1,7 +1,7 @@
 // Tests of the sampling of hot keys, and of how the members' samples are merged.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { HOT_SAMPLING_MS_MAX, HOT_SAMPLINGS_MAX } from "../../../src/base/limits.ts";
 import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { HotKeys } from "../../../src/node/report/hot_keys.ts";
@@ -23,7 +23,7 @@ function createSampler(samples = {}, { leader, versions = {}, map = createMap() 
     topology: createTopology(map ?? undefined),
     leaders: { leaderOf: () => leader },
     transport: {
-      versionOf: (nodeId) => versions[nodeId] ?? Level.Reservations,
+      versionOf: (nodeId) => nodeId in versions ? versions[nodeId] : NEWEST_LEVEL,
       request: (to) =>
         to in samples
           ? { kind: "responded", body: encodeJsonResponse(samples[to]) }
@@ -78,11 +78,11 @@ Deno.test("a key's leader is the busiest member if the cached one is silent or u
   }
 });
 
-Deno.test("members that are silent, too old, busy or garbled are listed as unknown", async () => {
+Deno.test("members that are silent, unlinked, busy or garbled are listed as unknown", async () => {
   const good = sampleOf(500, 1, count("k", 1));
   const unknownWith = async (sample, versions) =>
     (await createSampler({ [B]: good, ...sample && { [C]: sample } }, { versions }).find()).unknown;
   const wrongs = [{ ok: false }, { durationMs: 0 }, { keys: "k" }, { keys: [null] }];
   for (const wrong of wrongs) assertEquals(await unknownWith({ ...good, ...wrong }), ["c"]);
-  assertEquals(await unknownWith(undefined, { [B]: Level.Reservations - 1 }), ["b", "c"]);
+  assertEquals(await unknownWith(undefined, { [B]: undefined }), ["b", "c"]);
 });

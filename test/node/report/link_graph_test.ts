@@ -25,12 +25,6 @@ Deno.test("each direction that cannot be dialed needs a relay", () => {
   for (const [a, relays] of rows) assertEquals(findRelays({ a }), relays, JSON.stringify(a));
 });
 
-Deno.test("an older version cannot use a relay, and is presumed to share a broken link", () => {
-  assertEquals(findRelays({ a: [link("b", "down", false)], b: undefined }), undefined);
-  assertEquals(findRelays({ a: [link("b", "relayed", true)], b: undefined }), "c");
-  assertEquals(findRelays({ a: [link("b", "relayed", true)], c: undefined }), undefined);
-});
-
 Deno.test("a relay must run, have both links with the sender, and dial the receiver", () => {
   const [toA, toB, toC] = [..."abc"].map((nodeId) => link(nodeId, "relayed", true));
   assertEquals(findRelays({ a: [toB], d: [] }, "c"), "d");

@@ -1,8 +1,6 @@
 // Tests of the polling of the members' reports, and of what is derived from them.
 
 import { assertEquals } from "@std/assert";
-import { MiB } from "../../../src/base/limits/units.ts";
-import { Level } from "../../../src/base/levels.ts";
 import { CLUSTER_EVENTS_KEPT_MAX } from "../../../src/base/limits.ts";
 import { encodeJsonResponse, openRequest } from "../../../src/node/peer/peer_codec.ts";
 import { EventLog } from "../../../src/node/report/event_log.ts";
@@ -11,7 +9,15 @@ import { drainMicrotasks } from "../../sim/world/clock.ts";
 import { A, B, C, changeMap, createMap, createMembers, createTopology } from "../fake_members.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
-const REPORT = { boots: 2, uptimeMs: 9, replicas: [], sends: [], happenings: [], changes: 0 };
+const REPORT = {
+  boots: 2,
+  uptimeMs: 9,
+  replicas: [],
+  brokenLinks: [],
+  sends: [],
+  happenings: [],
+  changes: 0,
+};
 
 const createEvents = (firstId, length, fields) =>
   Array.from({ length }, (_, i) => ({ id: firstId + i, atMs: firstId + i, ...fields }));
@@ -139,28 +145,14 @@ Deno.test("leaders' sizes come from recent reports of leaders that state them", 
   assertEquals([...collector.listLeaderSizes()], []);
 });
 
-Deno.test("a silent member has no room, except at the first level, which has no reports", async () => {
+Deno.test("a silent member has no room", async () => {
   const replicas = [{ partition: 1, keys: 2, dataBytes: 900 }];
   const reports = {
     [A]: { diskRoomBytes: 10_000, replicas },
     [B]: { diskRoomBytes: 10_000, memoryRoomBytes: 31, tiering: { state: "on" } },
   };
-  for (const [level, silentBytes] of [[Level.Levels, 900], [Level.First, undefined]]) {
-    const map = createMap(["abc", "a"], { level });
-    const capacity = await createCollector(reports, map).collector.fetchCapacity();
-    const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "tolerable"));
-    assertEquals(lacks.map((lack) => lack?.missingBytes), [1, silentBytes]);
-  }
-});
-
-Deno.test("the room of an older version follows from its free space", async () => {
-  const reports = {
-    [A]: { diskRoomBytes: 0, replicas: [{ partition: 1, keys: 2, dataBytes: 100 * MiB }] },
-    [B]: { diskFreeBytes: 400 * MiB },
-    [C]: { diskFreeBytes: 600 * MiB },
-  };
-  const map = createMap(["abc", "a"], { level: Level.Progress });
-  const capacity = await createCollector(reports, map).collector.fetchCapacity();
-  const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "required"));
-  assertEquals(lacks.map((lack) => lack?.resource), ["disk", undefined]);
+  const capacity = await createCollector(reports, createMap(["abc", "a"])).collector
+    .fetchCapacity();
+  const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "tolerable"));
+  assertEquals(lacks.map((lack) => lack?.missingBytes), [1, 900]);
 });

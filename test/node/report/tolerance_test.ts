@@ -48,7 +48,7 @@ function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number>
       ...(i === 0 ? { behind } : {}),
       ...(i === 2 && partition === 1 ? change : {}),
     }));
-    return [member.nodeId, { replicas: reported }] as const;
+    return [member.nodeId, { replicas: reported, brokenLinks: [] }] as const;
   }));
   return new Tolerance(MAP, reports).stopBlocker(new Set([MAP.members[1].nodeId]));
 }
@@ -80,6 +80,7 @@ Deno.test("the reason names an only replica and the members that did not respond
         commitIndex: 1,
         unapplied: 0,
       }] satisfies ReplicaReport[],
+      brokenLinks: [],
     },
   ]]);
   const text = new Tolerance(map, reports).stopBlocker(new Set([holder])) ?? "";
@@ -112,7 +113,13 @@ function toleranceOf(zones: string, cuts: string[] = [], change: Record<number, 
         const nodeId = id(cut.replace(`${i + 1}`, ""));
         return { nodeId, outbound: "relayed", isUsable: true, forMs: 5000 };
       });
-      return [nodeId, { replicas, brokenLinks, uptimeMs: 60_000, ...change[i + 1] }];
+      return [nodeId, {
+        replicas,
+        brokenLinks,
+        uptimeMs: 60_000,
+        diskRoomBytes: 0,
+        ...change[i + 1],
+      }];
     })),
   );
   const view = tolerance.view();
@@ -135,13 +142,6 @@ Deno.test("a node that relays a broken link, or is part of every majority, canno
   assertEquals(view.brokenLinks, [{ between: ["n1", "n2"], isRelayed: true, forMs: 5000 }]);
   const star = toleranceOf("abcde", ["12", "13", "14", "23", "24", "34"]);
   assertEquals([star.stoppable, star.mayStop("12")], [["1", "2", "3", "4"], true]);
-});
-
-Deno.test("an older version is not counted on as a relay", () => {
-  const star = ["12", "13", "14", "23", "24", "34"];
-  assertEquals(toleranceOf("abcde", star, { 5: { brokenLinks: undefined } }).margins, [-1, -1]);
-  const old = { brokenLinks: undefined };
-  assertEquals(toleranceOf("abc", [], { 2: old, 3: old }).margins, [1, 1], "a rolling upgrade");
 });
 
 Deno.test("a stalled disk counts as a failure, and the last disk with space must stay", () => {
@@ -171,7 +171,7 @@ function assess(map, changes = {}) {
       const role = name === "a" ? "leader" : "voter";
       return { partition, replicaId, role, term: 2, ...partition > 0 && data };
     });
-    return [nodeId, { replicas, brokenLinks: [], uptimeMs: 60_000, ...report }];
+    return [nodeId, { replicas, brokenLinks: [], uptimeMs: 60_000, diskRoomBytes: 0, ...report }];
   });
   return new Tolerance(map, new Map(reports));
 }

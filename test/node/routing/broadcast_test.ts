@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { BytesWriter } from "../../../src/base/codec.ts";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import {
   decodeJsonResponse,
   encodeJsonResponse,
@@ -37,10 +37,9 @@ Deno.test("a broadcast in a cluster of one node ends at once", async () => {
   assertEquals(await peek(createBroadcast("a").ask()), []);
 });
 
-Deno.test("a broadcast goes only to other nodes that are up and support it", async () => {
-  const versions = { a: NEWEST_LEVEL, b: Level.ClusterIdSuffixes, c: Level.ClusterIdSuffixes - 1 };
+Deno.test("a broadcast goes only to other nodes that are up and linked", async () => {
   const { clock, request, ask } = createBroadcast("abcde", {
-    versionOf: (nodeId) => ({ ...versions, d: NEWEST_LEVEL })[nodeId],
+    versionOf: (nodeId) => "abd".includes(nodeId) ? NEWEST_LEVEL : undefined,
     isUp: (nodeId) => nodeId !== "d",
   });
   ask();

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { PartitionLoad } from "../../../src/node/serving/partition_load.ts";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { ScanMerge } from "../../../src/http/scan/scan_merge.ts";
 import { openRequest } from "../../../src/node/peer/peer_codec.ts";
 import {
@@ -47,14 +47,13 @@ class Rig {
   readonly leaders: number[];
   /** Stale entries in node 0's leader cache. */
   readonly believed = new Map<number, number>();
-  readonly versions = new Map<string, number>();
   /** The partitions of each request sent to another node. */
   readonly requests: (readonly number[])[] = [];
   /** Number of records received from other nodes. */
   received = 0;
 
   constructor(partitions: number, nodes: number) {
-    this.drivers = Array.from({ length: partitions }, () => new Driver(Level.Transactions));
+    this.drivers = Array.from({ length: partitions }, () => new Driver(NEWEST_LEVEL));
     this.leaders = this.drivers.map((_, i) => i % nodes);
   }
 
@@ -94,7 +93,7 @@ class Rig {
         },
       },
       transport: {
-        versionOf: (nodeId) => this.versions.get(nodeId) ?? Level.MultiPartitionScans,
+        versionOf: () => NEWEST_LEVEL,
         request: async (nodeId, body) => {
           const { partitions, query } = readMultiPageRequest(openRequest(body).reader);
           this.requests.push(partitions);
@@ -177,7 +176,6 @@ Deno.test("a scan returns every record once and in order despite leader changes,
       driver.advance(100 + i);
       if (random.int(3) === 0) lockKey(driver, `${random.int(500)}`);
     }
-    if (random.int(3) === 0) rig.versions.set("n2", Level.LargeCollections);
     const reverse = random.int(2) === 0;
     const want = random.int(3) === 0 ? "keys" : "records";
     const limit = 1 + random.int(20);
@@ -242,7 +240,7 @@ Deno.test("a count resumes after each page in the remaining partitions", async (
 /** Creates local replicas of partitions 1 and 2, with one key each. */
 function createReplicas() {
   const replicas = new Map([1, 2].map((partition) => {
-    const driver = new Driver(Level.Transactions);
+    const driver = new Driver(NEWEST_LEVEL);
     driver.put(`k${partition}`);
     const reads = { pacePage() {}, confirmPage: (_query, _deadlineMs, done) => done(true) };
     const data = { store: driver.store, appliedIndex: 1, load: new PartitionLoad(), reads };
@@ -271,13 +269,13 @@ Deno.test("a local page omits a state that went back during a fetch, and ends if
   assertEquals(await peek(readHere(deps, [1, 2], ALL, 0)), undefined);
 });
 
-Deno.test("partitions are grouped only under a known leader that supports the request", () => {
+Deno.test("partitions are grouped only under a known leader with a link", () => {
   const remote = (nodeId, http?) => ({ kind: "remote", nodeId, http });
-  const routes = [{ kind: "local" }, { kind: "unknown" }, remote("via"), remote("old", "x")];
+  const routes = [{ kind: "local" }, { kind: "unknown" }, remote("via"), remote("unlinked", "x")];
   routes.push(remote("b", "x"));
   const deps = {
     leaders: { route: (partition) => routes[partition >> 1] ?? remote("single", "x") },
-    transport: { versionOf: (id) => id && Level.MultiPartitionScans - Number(id === "old") },
+    transport: { versionOf: (id) => id === "unlinked" ? undefined : NEWEST_LEVEL },
   };
   const expected = new Map([[undefined, [0, 1]], ["b", [8, 9]]]);
   assertEquals(groupByLeader(deps, repeat(11, (i) => i)), expected);

@@ -1,7 +1,7 @@
 // Tests of the search for a pinned view that the partition's current leader does not have.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { decodeJsonResponse, encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { readMaybePinned } from "../../../src/node/routing/pinned_reads.ts";
@@ -18,7 +18,7 @@ const kind = {
 
 async function read(fromLeader, query = { snapshotId: "s" }, view?) {
   const request = createStub((to, _, budgetMs) => `${to} ${budgetMs}`);
-  const versions = { b: Level.Reservations, c: Level.Reservations, d: Level.Reservations - 1 };
+  const versions = { b: NEWEST_LEVEL, c: NEWEST_LEVEL };
   const deps = {
     clock: new VirtualClock(),
     router: { read: () => Promise.resolve(fromLeader) },

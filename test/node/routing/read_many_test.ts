@@ -2,6 +2,7 @@
 // restarts.
 
 import { assert, assertEquals } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { BytesReader } from "../../../src/base/codec.ts";
 import {
   READ_MANY_HELD_MAX,
@@ -25,7 +26,7 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 
 /** Creates 40 values of 100 kB, and a query with a missing key whose response has four pieces. */
 function rig() {
-  const driver = new Driver();
+  const driver = new Driver(NEWEST_LEVEL);
   for (let i = 10; i < 50; i++) driver.put(`k${i}`, String(i).repeat(50_000));
   const query: ManyReadQuery = {
     keys: ["k11", "none"],

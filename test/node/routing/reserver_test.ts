@@ -1,7 +1,6 @@
 // Tests of how a holder acquires, renews and releases reservations, and commits with them.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { busy } from "../../../src/node/api/errors.ts";
 import { estimateAccessesSize } from "../../../src/node/peer/reservation_codec.ts";
 import { keepReserved, Reserver } from "../../../src/node/routing/reserver.ts";
@@ -32,7 +31,7 @@ const NOT_HELD = { ...HELD, isHeld: false };
 const RESERVED = { ...busy(["k"]), isReserved: true };
 const reservation = { id: ID, partitions: [1] };
 
-/** Creates a reserver. A key's first digit is its partition, and partition 4 has an old leader. */
+/** Creates a reserver. A key's first digit is its partition. */
 function createReserver() {
   const clock = new VirtualClock();
   const stubs = { reserve: createStub((partition) => partition) };
@@ -44,8 +43,7 @@ function createReserver() {
   };
   const service = {
     partitionOf: (key) => Number(key.match(/\d/)),
-    dataPartitions: () => [1, 2, 3, 4],
-    levelOf: (partition) => Level.Reservations - Number(partition === 4),
+    dataPartitions: () => [1, 2, 3],
   };
   const reserver = new Reserver({ clock, random: { float: () => 0 }, router: { read }, service });
   const acquire = (options = {}) =>
@@ -68,7 +66,7 @@ Deno.test("partitions are reserved one at a time in ascending order", async () =
   assertEquals(sent[0].client.hasGone, true, "the router must not resend an ended attempt");
 });
 
-Deno.test("a range is reserved in every supporting partition that can hold its keys", async () => {
+Deno.test("a range is reserved in every partition that can hold its keys", async () => {
   const rows = [
     [{ accesses: [readingRange("{2}a", "{2}b")] }, [2]],
     [{ accesses: [readingRange("{2}a")] }, [1, 2, 3]],
@@ -151,7 +149,6 @@ Deno.test("a renewal succeeds only if every partition still has the reservation"
     [ID, [1, 2], [HELD, HELD], true],
     [ID, [1, 2], [HELD, NOT_HELD], false],
     [ID, [1, 2], [LOST, HELD], false],
-    [ID, [1, 4], [HELD], false],
     [ID - 1, [1], [], false],
   ];
   for (const [id, partitions, responses, isHeld] of rows) {

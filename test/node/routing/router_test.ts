@@ -8,11 +8,11 @@ import {
   encodeWriteResponse,
   RequestKind,
 } from "../../../src/node/peer/peer_codec.ts";
-import { busy, NOT_LEADER, unreadable } from "../../../src/node/api/errors.ts";
+import { busy, featureLevelError, NOT_LEADER, unreadable } from "../../../src/node/api/errors.ts";
 import { RECORD } from "../../../src/node/routing/read_kinds.ts";
 import { Router } from "../../../src/node/routing/router.ts";
 import { allowsLockWait, FIRST_CHANGE_OFFSET } from "../../../src/store/mod.ts";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { WriteOperation } from "../../../src/node/routing/operations.ts";
 import { REQUESTS_IN_FLIGHT_MAX } from "../../../src/base/limits.ts";
 import { appliedAs, CallLog, createStub, OVERLOADED, peek, repeat } from "../doubles.ts";
@@ -46,10 +46,11 @@ function routed(route: () => Route, responses: (CallResult | "late")[]) {
     nodeId: "a",
     topology: {
       epoch: 7,
+      map: { level: NEWEST_LEVEL },
       member: (nodeId) => state.removed ? undefined : { nodeId },
     },
     transport: {
-      versionOf: () => 1,
+      versionOf: () => NEWEST_LEVEL,
       request: (_to, _body, budgetMs) => {
         const response = responses[state.sent++] ?? "late";
         if (response !== "late") return Promise.resolve(response);
@@ -60,6 +61,7 @@ function routed(route: () => Route, responses: (CallResult | "late")[]) {
     leaders: {
       route,
       note: () => {},
+      castReadVote: () => undefined,
       nextChange: (deadlineMs) => {
         state.nowMs = Math.max(state.nowMs + 1, Math.min(deadlineMs, 1000));
         return Promise.resolve();
@@ -199,7 +201,14 @@ function createRouter(kind) {
   const clock = new VirtualClock();
   const calls = new CallLog();
   const stopping = new AbortController();
-  const state = { kind, epoch: 7, isMember: true, isUp: true, version: 1, vote: undefined };
+  const state = {
+    kind,
+    epoch: 7,
+    isMember: true,
+    isUp: true,
+    version: NEWEST_LEVEL,
+    vote: undefined,
+  };
   const local = createStub((bytes) => bytes);
   const request = createStub((_, body, budgetMs, repeatable) => ({ body, budgetMs, repeatable }));
   const partition = {
@@ -213,7 +222,10 @@ function createRouter(kind) {
     clock,
     nodeId: "a",
     stopping: stopping.signal,
-    topology: Object.assign(state, { member: () => state.isMember || undefined }),
+    topology: Object.assign(state, {
+      map: { level: NEWEST_LEVEL },
+      member: () => state.isMember || undefined,
+    }),
     transport: { request, isUp: () => state.isUp, versionOf: () => state.version },
     leaders: {
       route: () => ({ ...REMOTE, kind: state.kind, partition }),
@@ -344,12 +356,12 @@ Deno.test("an unreadable response leaves a write unknown, and a read is retried"
   assertEquals([await peek(responses[0]), clock.pendingMs], [unreadable(), [15]]);
 });
 
-Deno.test("a forwarded read carries the replica's vote if the leader understands it", () => {
+Deno.test("a forwarded read carries the replica's vote if the leader is linked", () => {
   const vote = { from: 1, term: 2 };
   const rows = [
-    [Level.ForwardedReadVotes, vote, RequestKind.VotedRead],
-    [Level.ForwardedReadVotes - 1, vote, RequestKind.Read],
-    [Level.ForwardedReadVotes, undefined, RequestKind.Read],
+    [NEWEST_LEVEL, vote, RequestKind.VotedRead],
+    [undefined, vote, RequestKind.Read],
+    [NEWEST_LEVEL, undefined, RequestKind.Read],
   ];
   for (const [version, vote, kind] of rows) {
     const { state, router, write, request } = createRouter("remote");
@@ -385,4 +397,22 @@ Deno.test("a node rejects requests beyond its limit of requests in flight", asyn
   );
   const operation = new WriteOperation(1, ENVELOPE, true);
   assertEquals(await peek(router.sendOnce("b", operation, 1000)), undefined);
+});
+
+Deno.test("a write that no leader takes below the serving floor names the level", async () => {
+  const { clock, state, write } = createRouter("unknown");
+  state.map.level = 15;
+  const response = write({ timeoutMs: 10 });
+  await clock.advance(100);
+  const { outcome, detail } = await peek(response);
+  assertEquals([outcome, /level 15.*kv level raise/.test(detail)], ["none", true]);
+});
+
+Deno.test("a write is sent again if the leader has yet to learn its level", async () => {
+  const { clock, request, write } = createRouter("remote");
+  write();
+  const early = featureLevelError(NEWEST_LEVEL, NEWEST_LEVEL - 1);
+  await request.answer(responded(encodeWriteResponse(early)));
+  await clock.advance(100);
+  assertEquals(request.open().length, 1);
 });

@@ -2,6 +2,7 @@
 // repeats no events.
 
 import { assertEquals } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { WatchHub } from "../../../src/node/serving/watch_hub.ts";
 import {
   eventsForPeer,
@@ -10,7 +11,6 @@ import {
   WatchSources,
 } from "../../../src/node/routing/watch_source.ts";
 import { Store, type WatchFilter, WHOLE_REVISION } from "../../../src/store/mod.ts";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { encodeEventsResponse, readEventsRequest } from "../../../src/node/peer/watch_codec.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { openRequest } from "../../../src/node/peer/peer_codec.ts";
@@ -21,7 +21,7 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 
 /** A fake replica that applies puts on request. */
 class Replica {
-  readonly store = new Store();
+  readonly store = new Store(undefined, NEWEST_LEVEL);
   index = 0;
   serving = true;
   readonly hub = new WatchHub(this.store, () => this.index);
@@ -196,7 +196,7 @@ Deno.test("a peer's long poll ends with its first event or its time, and leaves 
   }
 });
 
-function startRemote({ node = "b", level = NEWEST_LEVEL, waits = false } = {}) {
+function startRemote({ node = "b", waits = false } = {}) {
   const request = createStub((_, body, budgetMs) => {
     const { reader } = openRequest(body);
     reader.u32();
@@ -208,19 +208,15 @@ function startRemote({ node = "b", level = NEWEST_LEVEL, waits = false } = {}) {
     clock: new VirtualClock(),
     hosting: { following: () => {} },
     leaders: { replicaElsewhere: () => node ?? undefined, nextChange },
-    topology: { map: { level } },
     transport: { request },
     wal: { diskSlow: false },
   };
   return { request, nextChange, result: new WatchSources(deps).read(1, FROM_START, waits).result };
 }
 
-Deno.test("a remote poll asks for documents from their level on, and waits only if told to", () => {
-  const level = Level.CollectionDocuments;
-  assertEquals(startRemote({ level }).request.open(), [["all", 0, 2000]]);
-  assertEquals(startRemote({ level, waits: true }).request.open(), [[undefined, 10_000, 12_000]]);
-  const older = startRemote({ level: level - 1 });
-  assertEquals(older.request.open(), [[undefined, 0, 2000]]);
+Deno.test("a remote poll asks for documents, and waits only if told to", () => {
+  assertEquals(startRemote().request.open(), [["all", 0, 2000]]);
+  assertEquals(startRemote({ waits: true }).request.open(), [[undefined, 10_000, 12_000]]);
 });
 
 Deno.test("a remote poll returns events and a lost history, and otherwise pauses and fails", async () => {

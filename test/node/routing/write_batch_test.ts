@@ -1,7 +1,6 @@
 // Tests of batched independent writes: how they are grouped, and that each gets its own result.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { busy, failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { BatchProposal } from "../../../src/node/serving/batch_proposal.ts";
 import { writeBatch } from "../../../src/node/routing/write_batch.ts";
@@ -27,7 +26,6 @@ function responded(index) {
 class Rig {
   readonly runs = [];
   readonly singles = [];
-  level = Level.ClusterIdSuffixes;
   locked = [];
   /** The leader's response to a batch, if overridden. */
   outcome = undefined;
@@ -47,7 +45,6 @@ class Rig {
         clock: { monotonicMs: () => 0 },
         service: {
           partitionOf: (key) => Number(key[0]),
-          levelOf: () => this.level,
           write: ({ key }) => {
             this.singles.push(key);
             return Promise.resolve(responded(this.singles.length));
@@ -100,11 +97,7 @@ Deno.test("idempotent and non-idempotent writes go in separate batches", async (
   ]);
 });
 
-Deno.test("writes are sent individually below the feature level and while memory is full", async () => {
-  const old = new Rig();
-  old.level = Level.ExtendedTxn;
-  assertEquals(revisions(await old.write("1a", "1b")), [1, 2]);
-  assertEquals(old.runs, []);
+Deno.test("writes are sent individually while memory is full", async () => {
   const full = new Rig();
   full.outcome = failure("memory-full", "none", "full");
   assertEquals(
@@ -186,7 +179,7 @@ function startWrites(keys, { overtakes = false, pack = (command) => command, ...
   const clock = new VirtualClock();
   const write = createStub(({ key }, _, { timeoutMs }) => `${key} ${timeoutMs}`);
   const writeMany = createStub((_, __, count, ___, { failFastOnLock }) => [count, failFastOnLock]);
-  const service = { partitionOf: () => 1, levelOf: () => NEWEST_LEVEL, write };
+  const service = { partitionOf: () => 1, write };
   const deps = { clock, service, pack, router: { writeMany }, refusal: () => {} };
   const changes = [...keys].map((key) => put(key));
   const responses = writeBatch(deps, changes, { ...OPTIONS, ...options }, overtakes);

@@ -2,10 +2,11 @@
 // progress.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
-import { busy, failure, featureLevelError, NOT_LEADER } from "../../../src/node/api/errors.ts";
+import { Level, NEWEST_LEVEL, SERVING_FLOOR } from "../../../src/base/levels.ts";
+import { busy, failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { ClusterClock } from "../../../src/time/cluster_clock.ts";
 import { DataPartition } from "../../../src/node/serving/data_partition.ts";
+import { NO_USAGE } from "../../../src/node/txn/txn_parts.ts";
 import { PinnedViews } from "../../../src/node/serving/pinned_views.ts";
 import {
   decodeEnvelope,
@@ -72,7 +73,14 @@ function rig() {
 const put = (key) => ({ kind: "put", key, value: new Uint8Array(1), contentType: "text/plain" });
 const attempt = { node: "n", boot: 1, number: 1 };
 const txn = { kind: "txn", compares: [], then: [put("k")], else: [], limits: txnLimits() };
-const prepare = { kind: "prepare", attempt, participants: [1, 2], txn };
+const prepare = {
+  kind: "prepare",
+  attempt,
+  participants: [1, 2],
+  ticket: 1,
+  allowance: NO_USAGE,
+  txn,
+};
 const settle = { kind: "settle", attempt, commits: true };
 
 Deno.test("a deposed leader reports an unknown outcome for a resolve, even if it has no matching prepare", () => {
@@ -257,13 +265,11 @@ for (const [method, kind] of [["write", "put"], ["writeMany", "batch"]]) {
   });
 }
 
-Deno.test("a resolve passes held writes, the barrier and a new leader's gate", () => {
-  const { call, write, replica, proposed } = createPartition({
-    level: Level.Tiering,
+Deno.test("a resolve passes held writes and the barrier", () => {
+  const { call, write, proposed } = createPartition({
     verifier: { isHolding: true },
   });
   call("probeCut", CUT);
-  replica.term++;
   write(settle);
   assertEquals(proposed(), ["settle"]);
 });
@@ -335,18 +341,18 @@ Deno.test("a re-elected leader forgets the prepares that it proposed in its earl
   assertEquals(proposed(), ["prepare", "put"]);
 });
 
-Deno.test("a command raises the partition's level first, if all members support it", async () => {
-  const { state, write, proposed } = createPartition({ level: Level.Leases - 1 });
-  assertEquals(await peek(write(CLEAR)), featureLevelError(Level.Leases, Level.Leases - 1));
-  state.allowed++;
+Deno.test("no command is logged below the serving floor, and the raise precedes the first", async () => {
+  const { state, write, writeMany, proposed } = createPartition({ level: Level.Leases - 1 });
+  for (const send of [write, writeMany]) assertEquals(await peek(send(put("k"))), NOT_LEADER);
+  state.allowed = SERVING_FLOOR;
   write(put("k"));
   write(CLEAR);
-  assertEquals(proposed(), ["put", "level", "clear"]);
+  assertEquals(proposed(), ["level", "put", "clear"]);
 });
 
 Deno.test("a tick raises the level only on a leader", () => {
   for (const isLeader of [true, false]) {
-    const { state, replica, partition, proposed } = createPartition({ level: Level.Leases });
+    const { state, replica, partition, proposed } = createPartition({ level: SERVING_FLOOR });
     replica.isLeader = isLeader;
     partition.onLeadership();
     state.allowed++;
@@ -407,7 +413,7 @@ Deno.test("a key that expires soon keeps its group awake, and its timer ends wit
 
 Deno.test("a leader trims its history, one entry at a time, if that frees enough", async () => {
   const create = (
-    { level = Level.HistoryTrimAndReplicaCount, historyBytes = 11, missingBytes = 0 },
+    { level = NEWEST_LEVEL, historyBytes = 11, missingBytes = 0 },
   ) => {
     const rig = createPartition({ level });
     const value = 10 + HISTORIC_BYTES_MIN - missingBytes;
@@ -415,8 +421,8 @@ Deno.test("a leader trims its history, one entry at a time, if that frees enough
     rig.machine.store.stats = () => ({ historyBytes });
     return rig;
   };
-  const tooOld = { level: Level.HistoryTrimAndReplicaCount - 1 };
-  for (const obstacle of [tooOld, { historyBytes: 10 }, { missingBytes: 1 }]) {
+  const tooOld = { level: SERVING_FLOOR - 1 };
+  for (const obstacle of [{ historyBytes: 10 }, { missingBytes: 1 }]) {
     assertEquals(create(obstacle).partition.trimHistory(10), false);
   }
   const { state, partition, proposed, commit } = create(tooOld);
@@ -473,20 +479,6 @@ for (const [method, query] of Object.entries(READS)) {
     assertEquals(partition.load.counts.reads, Number(method !== "check"));
   });
 }
-
-Deno.test("a multi-get waits for locks only if its sender could have declined to", async () => {
-  const level = Level.BatchedTransactions;
-  const rows = [
-    [level, {}, "pending"],
-    [level - 1, {}, "busy"],
-    [level, { failsFast: true }, "busy"],
-  ];
-  for (const [level, options, expected] of rows) {
-    const { apply, call } = createPartition({ level });
-    await apply(prepare);
-    assertEquals(await codeOf(call("readMany", { ...KEYS, ...options })), expected);
-  }
-});
 
 Deno.test("a page has a resume key only if there is more, and an empty probe is no load", async () => {
   const { partition, apply, call } = createPartition();

@@ -1,6 +1,7 @@
 // Tests of pinned views: they are immutable, limited in number, and expire.
 
 import { assertEquals } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import {
   PINNED_VIEWS_MAX,
   PINNED_VIEWS_RETAINED_BYTES_MAX,
@@ -20,7 +21,7 @@ const AT = { appliedIndex: 1, timeMs: 0 };
 function rig() {
   const scheduler = new Scheduler();
   const setTimer = (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback);
-  const driver = new Driver();
+  const driver = new Driver(NEWEST_LEVEL);
   driver.put("k", "then");
   return { scheduler, driver, pinnedViews: new PinnedViews({ setTimer }) };
 }
@@ -129,7 +130,7 @@ function createViews() {
   const views = new PinnedViews(clock);
   const freed = [];
   const keep = (name, partition = 1, outlivedBytes = 0) => {
-    const source = new Store();
+    const source = new Store(undefined, NEWEST_LEVEL);
     source.documentSizeBytesMax = 77;
     const state = source.freeze();
     const release = () => freed.push(`${name}/${partition}`);

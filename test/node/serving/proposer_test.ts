@@ -1,7 +1,7 @@
 // Tests of the level and clock entries that precede a leader's proposals.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL, SERVING_FLOOR } from "../../../src/base/levels.ts";
 import { Proposer } from "../../../src/node/serving/proposer.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../src/store/mod.ts";
 import { put } from "../../store/support.ts";
@@ -36,7 +36,7 @@ function createProposer(level = NEWEST_LEVEL) {
 const LAG = { kind: "clockLag", lagMs: 60, isExact: true };
 
 Deno.test("each higher level is proposed once per term, and again if its proposal fails", async () => {
-  const { state, replica, proposer, kinds, answer } = createProposer(Level.Levels);
+  const { state, replica, proposer, kinds, answer } = createProposer(SERVING_FLOOR - 1);
   const countAfterRaise = () => (proposer.raise(), kinds().length);
   assertEquals(countAfterRaise(), 0);
   state.allowed++;
@@ -49,34 +49,20 @@ Deno.test("each higher level is proposed once per term, and again if its proposa
   assertEquals(countAfterRaise(), 1);
   await answer({ kind: "applied" });
   assertEquals(countAfterRaise(), 0);
-  replica.term++;
+  replica.appliedTerm = ++replica.term;
   assertEquals(countAfterRaise(), 1);
 });
 
-Deno.test("writes share entries behind a raise to that level, but only in its term", () => {
-  const { state, replica, proposer, proposed, write } = createProposer(Level.BatchedEntries - 1);
-  const shares = () => (write(), [proposer.sharesEntries, proposed().at(-1).shares]);
-  state.allowed++;
-  assertEquals(shares(), [false, false]);
-  proposer.raise();
-  assertEquals(shares(), [true, true]);
+Deno.test("a new leader proposes nothing until it knows the lag", () => {
+  const { calls, state, replica, kinds, write } = createProposer();
+  state.lag = LAG;
   replica.term++;
-  assertEquals(shares(), [false, false]);
+  write();
+  assertEquals([kinds(), calls.take()], [[], [["done", { kind: "none", reason: "not-leader" }]]]);
 });
 
-Deno.test("a new leader proposes nothing until it knows the lag, from level 24 on", () => {
-  for (const isKnown of [true, false]) {
-    const { calls, state, replica, kinds, write } = createProposer(Level.Reservations - isKnown);
-    state.lag = LAG;
-    replica.term++;
-    write();
-    assertEquals(kinds(), isKnown ? ["put"] : []);
-    if (!isKnown) assertEquals(calls.take(), [["done", { kind: "none", reason: "not-leader" }]]);
-  }
-});
-
-Deno.test("a leader below level 24 fixes its clock's origin without logging a lag", () => {
-  const { calls, proposer } = createProposer(Level.Reservations - 1);
+Deno.test("a leader below the serving floor fixes its clock's origin without logging a lag", () => {
+  const { calls, proposer } = createProposer(SERVING_FLOOR - 1);
   proposer.updateLag();
   assertEquals(calls.takeNames(), ["stamp"]);
 });
@@ -118,4 +104,16 @@ Deno.test("an internal command has a result only if it passes the barrier and is
   barrier.isActive = true;
   propose();
   assertEquals([results, proposed()], [["result", undefined, undefined], []]);
+});
+
+Deno.test("a command is proposed only behind a raise to the floor that the log has taken", () => {
+  const { state, replica, write } = createProposer(SERVING_FLOOR - 1);
+  const kinds = [];
+  replica.propose = (data, _, done) => {
+    kinds.push(decodeEnvelope(data).command.kind);
+    done({ kind: "none", reason: "overloaded" });
+  };
+  state.allowed++;
+  write();
+  assertEquals(kinds, ["level"]);
 });

@@ -1,7 +1,7 @@
 // Tests of the locks of prepares that are proposed but not yet applied.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { TxnLockGate } from "../../../src/node/serving/txn_lock_gate.ts";
 import { Claims } from "../../../src/store/txn/claims.ts";
 import { Driver, put } from "../../store/support.ts";
@@ -17,12 +17,10 @@ function createGate(level = NEWEST_LEVEL) {
 
 const range = (key, end) => ({ target: "range", key, end });
 
-Deno.test("a new leader's gate stays closed until its term is applied, if locks can exist", () => {
-  for (const hasLocks of [false, true]) {
-    const { replica, gate } = createGate(Level.Transactions - !hasLocks);
-    replica.term++;
-    assertEquals([gate.mayConflict, gate.checkLocks([])?.code === "busy"], [hasLocks, hasLocks]);
-  }
+Deno.test("a new leader's gate stays closed until its term is applied", () => {
+  const { replica, gate } = createGate();
+  replica.term++;
+  assertEquals([gate.mayConflict, gate.checkLocks([])?.code], [true, "busy"]);
 });
 
 Deno.test("a proposed key blocks the commands that use it, or read a range around it", () => {

@@ -70,7 +70,10 @@ function rig() {
   const allowance = { workSizeBytes: 1e6, answerSizeBytes: 1e6 };
   const prepare = (name, ticket, keys) => {
     const head = { kind: "prepare", attempt: attempt(name), participants: [1, 2], allowance };
-    send({ ...head, ticket, txn: txn(keys) }, tell(name));
+    const command = { ...head, ticket, txn: txn(keys) };
+    if (ticket !== undefined) return send(command, tell(name));
+    // Only a log from before an upgrade has such a prepare.
+    machine.apply(++replica.appliedIndex, 1, encodeEnvelope({ timeMs: 0, command }), true);
   };
   /** Lets `ms` pass, and returns the responses since the last call. */
   const run = async (ms = 10) => (await scheduler.runFor(ms), told.splice(0));
@@ -113,7 +116,7 @@ Deno.test("a prepare with a ticket never waits for a holder without one", async 
   const { prepare, run } = rig();
   prepare("old", undefined, "x");
   prepare("new", 5, "x");
-  assertEquals(await run(), ["new busy", "old"]);
+  assertEquals(await run(), ["new busy"]);
 });
 
 Deno.test("reads and writes go before waiting prepares", async () => {
@@ -130,17 +133,15 @@ Deno.test("reads and writes go before waiting prepares", async () => {
   assertEquals(await commit("holder"), ["read", "multi-get", "write", "next"]);
 });
 
-for (const ticket of [1000, undefined]) {
-  Deno.test(`a waiting write reserves its free keys against a prepare with ticket ${ticket}`, async () => {
-    const { prepare, write, commit, run } = rig();
-    prepare("holder", 1, "x");
-    await run();
-    write("write", "xy");
-    prepare("next", ticket, "y");
-    assertEquals(await run(), ticket ? [] : ["next busy"]);
-    assertEquals(await commit("holder"), ticket ? ["write", "next"] : ["write"]);
-  });
-}
+Deno.test("a waiting write reserves its free keys against a later prepare", async () => {
+  const { prepare, write, commit, run } = rig();
+  prepare("holder", 1, "x");
+  await run();
+  write("write", "xy");
+  prepare("next", 1000, "y");
+  assertEquals(await run(), []);
+  assertEquals(await commit("holder"), ["write", "next"]);
+});
 
 Deno.test("neither a backlog of prepares nor a lagging clock delays a waiting write", async () => {
   const { prepare, write, commit, run } = rig();

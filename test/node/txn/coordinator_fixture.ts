@@ -1,6 +1,5 @@
 // A transaction coordinator whose participants respond when the test says so.
 
-import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { busy } from "../../../src/node/api/errors.ts";
 import { TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { decodeEnvelope } from "../../../src/store/mod.ts";
@@ -22,7 +21,7 @@ export function falseIn(partition) {
  * leader answers a read at once.
  */
 export function createCoordinator(
-  { level = NEWEST_LEVEL, colocation, delegation, holdsReads } = {},
+  { colocation, delegation, holdsReads } = {},
 ) {
   const clock = new VirtualClock();
   const calls = new CallLog();
@@ -54,7 +53,6 @@ export function createCoordinator(
     service: {
       partitionOf: (key) => Number(key[0]),
       dataPartitions: () => [1, 2],
-      levelOf: () => level,
       readAtomically,
     },
   });

@@ -1,7 +1,7 @@
 // Tests of optimistic multi-partition reads: validation, re-reads and the shared size limit.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { READ_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { type OptimisticReadDeps, readAndValidate } from "../../../src/node/txn/optimistic_read.ts";
 import { failure } from "../../../src/node/api/errors.ts";
@@ -19,7 +19,7 @@ const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
  * read and its validation.
  */
 function rig(count: number, between: (drivers: Driver[], read: number) => void = () => {}) {
-  const drivers = Array.from({ length: count }, () => new Driver());
+  const drivers = Array.from({ length: count }, () => new Driver(NEWEST_LEVEL));
   const reads: { partition: number; query: ManyReadQuery }[] = [];
   let checks = 0;
   let isBetween = false;
@@ -27,7 +27,6 @@ function rig(count: number, between: (drivers: Driver[], read: number) => void =
     clock: { monotonicMs: () => 0 },
     service: {
       partitionOf: (key) => Number(key[0]),
-      levelOf: () => Level.SnapshotReads,
       isDistant: () => false,
       readMany: (partition, query) => {
         reads.push({ partition, query });
@@ -123,20 +122,12 @@ largeTest("partitions share one size limit, however the large values are distrib
   assertEquals(await read("0a", "1a", "2a"), "read-too-large");
 });
 
-Deno.test("no request is sent below the required feature level", async () => {
-  const { parts, reads } = rig(2);
-  const older = { ...parts, service: { ...parts.service, levelOf: () => Level.Leases } };
-  const response = await readAndValidate(older, ["0a", "1a"], OPTIONS);
-  assert(response?.ok === false);
-  assertEquals([response.code, reads.length], ["feature-level", 0]);
-});
-
 /** Starts a read whose requests stay open until the test answers them. */
-function startRead(keys, forward = "forward", level = Level.SnapshotReads) {
+function startRead(keys, forward = "forward") {
   const readMany = createStub((_, { sizeBytesMax }, options) => [sizeBytesMax, options.forward]);
   const validateReadSet = createStub();
   const partitionOf = (key) => Number(key[0]);
-  const service = { partitionOf, levelOf: () => level, readMany, validateReadSet };
+  const service = { partitionOf, readMany, validateReadSet };
   const deps = { clock: new VirtualClock(), service };
   return {
     readMany,
@@ -148,9 +139,9 @@ function startRead(keys, forward = "forward", level = Level.SnapshotReads) {
 const foundWith = (...records) => ({ ok: true, records, appliedIndex: 1, timeMs: 0 });
 const TOO_LARGE = failure("read-too-large", "none", "too large");
 
-Deno.test("one partition is read once at any level, without a size limit or validation", async () => {
+Deno.test("one partition is read once, without a size limit or validation", async () => {
   for (const response of [foundWith(undefined), TOO_LARGE]) {
-    const { readMany, result } = startRead(["1a"], "never", Level.First);
+    const { readMany, result } = startRead(["1a"], "never");
     assertEquals(readMany.open(), [[undefined, "forward"]]);
     await readMany.answer(response);
     assertEquals((await peek(result)).ok, response.ok);

@@ -1,11 +1,11 @@
 // Tests of read-only transactions that are validated without a log entry or locks.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { readAndValidate } from "../../../src/node/txn/optimistic_read.ts";
 import { evaluateReadOnly } from "../../../src/node/txn/read_only_txn.ts";
 import { OPTIMISTIC_READ_CHANGES_MAX } from "../../../src/base/limits.ts";
-import { failure, featureLevelError } from "../../../src/node/api/errors.ts";
+import { failure } from "../../../src/node/api/errors.ts";
 import { Driver, put } from "../../store/support.ts";
 import { createStub, exists, LOST, OVERLOADED, peek, txn } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -19,14 +19,13 @@ const gets = (keys) => keys.map((key) => ({ kind: "get", key }));
  * Creates two partitions, in which a key's first digit is its partition. `aroundRead` runs just
  * before and after each read of keys. Nothing can write through these dependencies.
  */
-function setUp(aroundRead = () => {}, level = Level.RangeComparisons) {
-  const drivers = [new Driver(level), new Driver(level)];
+function setUp(aroundRead = () => {}) {
+  const drivers = [new Driver(NEWEST_LEVEL), new Driver(NEWEST_LEVEL)];
   for (const [i, driver] of drivers.entries()) driver.put(`${i}a`, `v${i}`);
   let calls = 0;
   const service = {
     partitionOf: (key) => Number(key[0]),
     dataPartitions: () => [0, 1],
-    levelOf: () => level,
     isDistant: () => false,
     readMany(partition, query) {
       aroundRead(drivers, calls++);
@@ -159,11 +158,6 @@ Deno.test("a reader outlasts a key that comes and goes in its range", async () =
   assertEquals(await run([range("0b", "0c")], ["1a"]), [true, "v1"]);
 });
 
-Deno.test("below level 20, no check is sent to a leader that may not know it", async () => {
-  const { run } = setUp(undefined, Level.RevisionFloor);
-  assertEquals(await run([revision("0a", 1)], ["1a"]), undefined);
-});
-
 Deno.test("a read with `since` succeeds only if its keys had the same state at that index", async () => {
   const { drivers: [first], run } = setUp();
   first.put("0deleted");
@@ -179,8 +173,6 @@ Deno.test("a read with `since` succeeds only if its keys had the same state at t
   }
   first.apply({ kind: "trimHistory", sizeBytes: 0, limit: 100 });
   assertEquals([await read("0a"), await read("0absent")], [[true, "v0"], [false]]);
-  const old = setUp(undefined, Level.RevisionFloor);
-  assertEquals(await old.run([], ["0a"], [], since), ["feature-level", "none"]);
 });
 
 Deno.test("an index that the partition has not reached proves nothing about its keys", async () => {
@@ -191,13 +183,12 @@ Deno.test("an index that the partition has not reached proves nothing about its 
 });
 
 /** Starts a transaction whose checks and reads stay open until the test answers them. */
-function evaluate(command, since?, level = Level.RangeComparisons) {
+function evaluate(command, since?) {
   const check = createStub((_, partition, { since }) => [partition, since]);
   const read = createStub();
   const service = {
     partitionOf: (key) => Number(key[0]),
     dataPartitions: () => [1, 2],
-    levelOf: () => level,
     readMany: read,
     readAtomically: read,
   };
@@ -227,12 +218,6 @@ Deno.test("validation leaves writes, else branches and compared contents to othe
   for (const [command, isValidated] of rows) {
     assertEquals(await peek(evaluate(command).outcome), isValidated ? "pending" : undefined);
   }
-});
-
-Deno.test("a read with `since` reports a feature level that is too low", async () => {
-  const level = Level.RangeComparisons - 1;
-  const error = featureLevelError(Level.RangeComparisons, level);
-  assertEquals(await peek(evaluate(ACROSS, {}, level).outcome), error);
 });
 
 Deno.test("only a read of one partition that is too large falls back to a log entry", async () => {

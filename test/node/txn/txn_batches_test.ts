@@ -7,7 +7,7 @@ import {
   TXN_BATCH_SIZE_BYTES_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../../src/base/limits.ts";
-import { busy, failure, featureLevelError } from "../../../src/node/api/errors.ts";
+import { busy, failure } from "../../../src/node/api/errors.ts";
 import { TxnCombiner } from "../../../src/node/txn/txn_combiner.ts";
 import { TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { TxnRecovery } from "../../../src/node/txn/txn_recovery.ts";
@@ -247,14 +247,6 @@ Deno.test("a batch that one partition has committed survives the loss of another
   await rig.recover();
   assertEquals([rig.value("0from"), rig.value("1to")], ["60", "30"]);
   assertEquals(rig.drivers[1].store.transactions.locks.size, 0);
-});
-
-Deno.test("a leader that has not learned the feature level gets prepares without tickets", async () => {
-  const rig = new Rig();
-  rig.intercept = (partition, { ticket }) =>
-    partition === 1 && ticket !== undefined ? featureLevelError(22, 21) : undefined;
-  await rig.finish([1, 2, 3].map(() => rig.start([add("0hot"), add("1hot")])));
-  assertEquals([rig.value("0hot"), rig.value("1hot")], ["3", "3"]);
 });
 
 Deno.test("a rejected prepare is retried with the ticket that the leader reported", async () => {

@@ -1,7 +1,7 @@
 // Tests the choice of a transaction's coordinator and pool, and its delegation.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { Delegation } from "../../../src/node/routing/delegation.ts";
 import { TxnColocation } from "../../../src/node/txn/txn_colocation.ts";
@@ -64,7 +64,6 @@ Deno.test("a busy node uses the proxy if it is near and can pool the transaction
     [[1, 3], true, { distancesMs: { c: 40 } }, undefined],
     [[1, 3], true, { distancesMs: { c: Infinity } }, undefined],
     [[1, 4], true, { down: "d" }, "c"],
-    [[1, 3], true, { level: Level.OneCluster - 1 }, undefined],
     [[1, 3], false, { isReadReplica: true }, 1],
   ];
   for (const [partitions, isBusy, state, expected] of rows) {

@@ -2,14 +2,8 @@
 // loss.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level, readEntryLevel } from "../../../src/base/levels.ts";
-import {
-  busy,
-  CUT_OFF,
-  failure,
-  featureLevelError,
-  NOT_LEADER,
-} from "../../../src/node/api/errors.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { busy, CUT_OFF, failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { type CoordinatorDeps, TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { type RecoveryDeps, TxnRecovery } from "../../../src/node/txn/txn_recovery.ts";
 import {
@@ -24,17 +18,7 @@ import { NO_USAGE } from "../../../src/node/txn/txn_parts.ts";
 import { RESERVATION_ID_MIN } from "../../../src/store/entries/envelope.ts";
 import { bareKey, Driver, put } from "../../store/support.ts";
 import { largeTest } from "../../support/scale.ts";
-import {
-  appliedAs,
-  createStub,
-  flush,
-  LOST,
-  NO_PRESSURE,
-  OVERLOADED,
-  peek,
-  repeat,
-  txn,
-} from "../doubles.ts";
+import { appliedAs, createStub, LOST, NO_PRESSURE, OVERLOADED, peek, repeat } from "../doubles.ts";
 import { BOTH, createCoordinator, falseIn, PREPARED, RESERVED } from "./coordinator_fixture.ts";
 
 import type {
@@ -42,7 +26,7 @@ import type {
   Failure,
   WriteResponse,
 } from "../../../src/node/service.ts";
-import type { Command, Idempotency, TxnCommand, TxnLimits } from "../../../src/store/types.ts";
+import type { Command, Idempotency, TxnCommand } from "../../../src/store/types.ts";
 
 type Fault = "not sent" | "answer lost" | "superseded" | undefined;
 
@@ -59,8 +43,8 @@ class Rig {
   readonly finisher: TxnRecovery;
   readonly meters = { transactionsFinished: 0 };
 
-  constructor(count = 2, level: number = Level.Transactions) {
-    this.drivers = Array.from({ length: count }, () => new Driver(level));
+  constructor(count = 2) {
+    this.drivers = Array.from({ length: count }, () => new Driver(NEWEST_LEVEL));
     const send = (partition: number, envelope: Uint8Array) => this.#send(partition, envelope);
     const clock = {
       monotonicMs: () => this.nowMs,
@@ -84,7 +68,6 @@ class Rig {
       service: {
         partitionOf: (key) => Number(key[0]),
         dataPartitions: () => [...this.drivers.keys()],
-        levelOf: () => level,
         readAtomically: () => Promise.reject(new Error("unexpected read")),
       },
       router: { prepare: send, write: send, read: () => Promise.resolve({ ok: true }) },
@@ -109,8 +92,6 @@ class Rig {
   async #send(partition: number, envelope: Uint8Array): Promise<WriteResponse | Failure> {
     const { command, idempotency } = decodeEnvelope(envelope);
     await this.gate(partition, command);
-    const { level } = this.drivers[partition].store;
-    if (readEntryLevel(envelope) > level) return featureLevelError(readEntryLevel(envelope), level);
     const fault = this.fault(partition, command);
     const lost = failure("timeout", "unknown", "the link was lost");
     if (fault === "not sent") return lost;
@@ -174,18 +155,18 @@ Deno.test("a commit is acknowledged only after all participants have applied it"
   assertEquals(rig.values(), ["new", "new"]);
 });
 
-Deno.test("the size limits of the parts add up to those of one transaction", async () => {
+Deno.test("the allowances of the parts add up to those of one transaction", async () => {
   const rig = new Rig(3);
-  const limits: TxnLimits[] = [];
+  const limits = [];
   rig.gate = (_, command) => {
-    if (command.kind === "prepare") limits.push(command.txn.limits!);
+    if (command.kind === "prepare") limits.push(command.allowance);
     return undefined;
   };
   assertEquals((await rig.transact(["0a", "0b", "1k", "2k"])).ok, true);
   const whole = txnLimits(1024 * 1024);
-  for (const name of ["workSizeBytesMax", "answerSizeBytesMax", "keptSizeBytesMax"] as const) {
+  for (const name of ["workSizeBytes", "answerSizeBytes"]) {
     const sum = limits.reduce((sum, one) => sum + one[name], 0);
-    assert(Math.abs(sum - whole[name]) <= limits.length, name);
+    assert(Math.abs(sum - whole[`${name}Max`]) <= limits.length, name);
   }
 });
 
@@ -321,93 +302,91 @@ const exists = (key: string) => ({ target: "exists", key, exists: true });
 const absent = (key: string) => ({ target: "absentSince", key, revision: 0 });
 const pause = () => new Promise<void>((resolve) => setTimeout(resolve));
 
-for (const level of [Level.MultiPartitionScans, Level.BindingVotes]) {
-  Deno.test(`level ${level}: all parts commit although the history is dropped after the votes`, async () => {
-    const rig = new Rig(2, level);
-    rig.gate = (partition, { kind }) => void (kind === "settle" && rig.dropHistory(partition));
-    const response = await rig.run([absent("0k")], [put("0k", "new"), put("1k", "new")]);
-    assertEquals([response.result.succeeded, rig.values()], [true, ["new", "new"]]);
-  });
+Deno.test("all parts commit although the history is dropped after the votes", async () => {
+  const rig = new Rig();
+  rig.gate = (partition, { kind }) => void (kind === "settle" && rig.dropHistory(partition));
+  const response = await rig.run([absent("0k")], [put("0k", "new"), put("1k", "new")]);
+  assertEquals([response.result.succeeded, rig.values()], [true, ["new", "new"]]);
+});
 
-  Deno.test(`level ${level}: a watched key that was created and deleted fails the transaction`, async () => {
-    const rig = new Rig(2, level);
-    const read = await rig.run([absent("0k")], [get("1k")]);
-    assertEquals(read.result.succeeded, true);
+Deno.test("a watched key that was created and deleted fails the transaction", async () => {
+  const rig = new Rig();
+  const read = await rig.run([absent("0k")], [get("1k")]);
+  assertEquals(read.result.succeeded, true);
+  rig.drivers[0].put("0k");
+  rig.drivers[0].apply({ kind: "delete", key: "0k" });
+  const response = await rig.run([absent("0k")], [put("0k"), put("1k")]);
+  assertEquals([response.result.succeeded, rig.values()], [false, [undefined, undefined]]);
+});
+
+Deno.test("a retry does not report a false comparison for an attempt that commits", async () => {
+  const rig = new Rig();
+  rig.fault = (partition, { kind }) => {
+    if (partition !== 1 || kind !== "prepare") return undefined;
+    rig.fault = () => undefined;
+    rig.dropHistory(0);
+    return "answer lost";
+  };
+  const retried = rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
+  await rig.finish(0);
+  await rig.finish(1100);
+  assertEquals([(await retried).result.succeeded, rig.values()], [true, [undefined, "new"]]);
+});
+
+Deno.test("a retry detects a watched key that was created and deleted since the first attempt", async () => {
+  const rig = new Rig();
+  rig.fault = (partition, { kind }) => {
+    if (partition !== 0 || kind !== "prepare") return undefined;
+    rig.fault = () => undefined;
     rig.drivers[0].put("0k");
     rig.drivers[0].apply({ kind: "delete", key: "0k" });
-    const response = await rig.run([absent("0k")], [put("0k"), put("1k")]);
-    assertEquals([response.result.succeeded, rig.values()], [false, [undefined, undefined]]);
-  });
+    return "not sent";
+  };
+  const retried = rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
+  await rig.finish(0);
+  await rig.finish(1100);
+  assertEquals([(await retried).result.succeeded, rig.values()], [false, [undefined, undefined]]);
+});
 
-  Deno.test(`level ${level}: a retry does not report a false comparison for an attempt that commits`, async () => {
-    const rig = new Rig(2, level);
-    rig.fault = (partition, { kind }) => {
-      if (partition !== 1 || kind !== "prepare") return undefined;
-      rig.fault = () => undefined;
-      rig.dropHistory(0);
-      return "answer lost";
-    };
-    const retried = rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
-    await rig.finish(0);
-    await rig.finish(1100);
-    assertEquals([(await retried).result.succeeded, rig.values()], [true, [undefined, "new"]]);
-  });
+Deno.test("a second call does not report a false comparison for a call that commits", async () => {
+  const rig = new Rig();
+  const run = () => rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
+  const { promise, resolve } = Promise.withResolvers<void>();
+  rig.gate = (_, { kind }) => kind === "settle" ? promise : undefined;
+  const first = run();
+  await rig.finish(0);
+  rig.dropHistory(0);
+  const second = run();
+  await rig.finish(0);
+  resolve();
+  assertEquals([(await first).result.succeeded, (await second).result.succeeded], [true, true]);
+});
 
-  Deno.test(`level ${level}: a retry detects a watched key that was created and deleted since the first attempt`, async () => {
-    const rig = new Rig(2, level);
-    rig.fault = (partition, { kind }) => {
-      if (partition !== 0 || kind !== "prepare") return undefined;
-      rig.fault = () => undefined;
-      rig.drivers[0].put("0k");
-      rig.drivers[0].apply({ kind: "delete", key: "0k" });
-      return "not sent";
-    };
-    const retried = rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
-    await rig.finish(0);
-    await rig.finish(1100);
-    assertEquals([(await retried).result.succeeded, rig.values()], [false, [undefined, undefined]]);
-  });
+Deno.test("a late false comparison takes precedence over a failing operation", async () => {
+  const rig = new Rig();
+  rig.drivers[0].put("0k", "text");
+  rig.gate = (partition) => partition === 1 ? pause() : undefined;
+  const response = await rig.run([exists("1k")], [increment("0k")], bareKey("k"));
+  assertEquals([response.result.kind, response.result.succeeded], ["txn", false]);
+  await rig.finish(0);
+  assertEquals(rig.prepared(), [0, 0]);
+});
 
-  Deno.test(`level ${level}: a second call does not report a false comparison for a call that commits`, async () => {
-    const rig = new Rig(2, level);
-    const run = () => rig.run([absent("0k")], [put("1k", "new")], bareKey("k"));
-    const { promise, resolve } = Promise.withResolvers<void>();
-    rig.gate = (_, { kind }) => kind === "settle" ? promise : undefined;
-    const first = run();
-    await rig.finish(0);
-    rig.dropHistory(0);
-    const second = run();
-    await rig.finish(0);
-    resolve();
-    assertEquals([(await first).result.succeeded, (await second).result.succeeded], [true, true]);
-  });
-
-  Deno.test(`level ${level}: a late false comparison takes precedence over a failing operation`, async () => {
-    const rig = new Rig(2, level);
-    rig.drivers[0].put("0k", "text");
-    rig.gate = (partition) => partition === 1 ? pause() : undefined;
-    const response = await rig.run([exists("1k")], [increment("0k")], bareKey("k"));
-    assertEquals([response.result.kind, response.result.succeeded], ["txn", false]);
-    await rig.finish(0);
-    assertEquals(rig.prepared(), [0, 0]);
-  });
-
-  Deno.test(`level ${level}: the first failing operation is reported, also to a retry`, async () => {
-    const rig = new Rig(2, level);
-    for (const i of [0, 1]) rig.drivers[i].put(`${i}k`, "text");
-    rig.gate = (partition) => partition === 1 ? pause() : undefined;
-    const run = () => rig.run([], [put("0a"), increment("1k"), increment("0k")], bareKey("k"));
-    const failed = { kind: "txn-failed", operation: 1, error: "not-a-number" };
-    assertEquals((await run()).result, failed);
-    await rig.finish(0);
-    for (const i of [0, 1]) rig.drivers[i].put(`${i}k`, "1");
-    const { result, replayed } = await run();
-    assertEquals([result, replayed, rig.values()], [failed, true, ["1", "1"]]);
-  });
-}
+Deno.test("the first failing operation is reported, also to a retry", async () => {
+  const rig = new Rig();
+  for (const i of [0, 1]) rig.drivers[i].put(`${i}k`, "text");
+  rig.gate = (partition) => partition === 1 ? pause() : undefined;
+  const run = () => rig.run([], [put("0a"), increment("1k"), increment("0k")], bareKey("k"));
+  const failed = { kind: "txn-failed", operation: 1, error: "not-a-number" };
+  assertEquals((await run()).result, failed);
+  await rig.finish(0);
+  for (const i of [0, 1]) rig.drivers[i].put(`${i}k`, "1");
+  const { result, replayed } = await run();
+  assertEquals([result, replayed, rig.values()], [failed, true, ["1", "1"]]);
+});
 
 Deno.test("an operation does not fail on a state in which the comparisons were false", async () => {
-  const rig = new Rig(2, Level.BindingVotes);
+  const rig = new Rig(2);
   rig.drivers[0].put("0k", "text");
   // While the vote of partition 1 is delayed, a client stores a number and then sets the guard.
   rig.gate = async (partition, { kind }) => {
@@ -420,7 +399,7 @@ Deno.test("an operation does not fail on a state in which the comparisons were f
 
 Deno.test("recovery aborts a vetoed transaction whose coordinator has failed", async () => {
   for (const leaderless of [0, 1]) {
-    const rig = new Rig(2, Level.BindingVotes);
+    const rig = new Rig(2);
     rig.drivers[0].put("0k", "text");
     rig.fault = (_, { kind }) => kind === "settle" ? "not sent" : undefined;
     await rig.run([], [increment("0k"), put("1k")]);
@@ -434,7 +413,7 @@ Deno.test("recovery aborts a vetoed transaction whose coordinator has failed", a
 });
 
 largeTest("the size limits apply to the sum of the parts, however it is distributed", async () => {
-  const rig = new Rig(3, Level.BindingVotes);
+  const rig = new Rig(3);
   for (const i of [0, 1]) rig.drivers[i].put(`${i}big`, "x".repeat(1_000_000));
   const small = Array.from({ length: 25 }, (_, i) => put(`2-${i}`));
   const append = (key: string) => ({
@@ -465,7 +444,7 @@ largeTest("the size limits apply to the sum of the parts, however it is distribu
 largeTest(
   "collections that exceed the response limit together are returned without their values",
   async () => {
-    const rig = new Rig(3, Level.CollectionDocuments);
+    const rig = new Rig(3);
     const contentType = "application/x-redis-list+json";
     const document = JSON.stringify(["x".repeat(1_000_000)]);
     const { edits } = editsFromJson(contentType, document, true)!;
@@ -500,17 +479,10 @@ largeTest(
   },
 );
 
-Deno.test("a transaction commits while one partition has not reached the new level", async () => {
-  const rig = new Rig(2, Level.BindingVotes);
-  rig.drivers[1] = new Driver(Level.MultiPartitionScans);
-  assert((await rig.transact(["0k", "1k"])).ok);
-  assertEquals([rig.values(), rig.prepared()], [["new", "new"], [0, 0]]);
-});
-
 const range = (key: string, end: string) => ({ target: "range", key, end });
 
 Deno.test("a range without a hash tag is compared in every partition", async () => {
-  const rig = new Rig(3, Level.RangeComparisons);
+  const rig = new Rig(3);
   rig.drivers[2].put("2phantom");
   const { result } = await rig.run([range("0", "9")], [put("0k"), put("1k")]);
   await rig.finish(0);
@@ -518,7 +490,7 @@ Deno.test("a range without a hash tag is compared in every partition", async () 
 });
 
 Deno.test("a compared range blocks writes, but not reads, until the commit", async () => {
-  const rig = new Rig(3, Level.RangeComparisons);
+  const rig = new Rig(3);
   const { promise, resolve } = Promise.withResolvers<void>();
   rig.gate = (_, { kind }) => kind === "settle" ? promise : undefined;
   const done = rig.run([range("0", "2m")], [put("0k", "new")]);
@@ -534,19 +506,14 @@ Deno.test("a compared range blocks writes, but not reads, until the commit", asy
 });
 
 Deno.test("a range with a hash tag involves only its own partition", async () => {
-  const rig = new Rig(3, Level.RangeComparisons);
+  const rig = new Rig(3);
   const { applied } = await rig.run([range("1{t}a", "1{t}z")], [put("0k")]);
   assertEquals([...applied.keys()], [0, 1]);
 });
 
-Deno.test("a range is rejected below its feature level", async () => {
-  const rig = new Rig(2, Level.RevisionFloor);
-  assertEquals((await rig.run([range("0", "9")], [put("0k")])).code, "feature-level");
-});
-
 /** Prepares a write in three partitions, commits it only in `committed`, and loses partition 2. */
 async function losePartition(committed: number[]): Promise<Rig> {
-  const rig = new Rig(3, Level.RangeComparisons);
+  const rig = new Rig(3);
   rig.fault = (partition, { kind }) =>
     kind === "settle" && !committed.includes(partition) ? "not sent" : undefined;
   await rig.transact(["0k", "1k", "2k"]);
@@ -585,7 +552,7 @@ Deno.test("abandon decides nothing while a surviving partition is unreachable", 
 });
 
 Deno.test("a commit that a fenced part ignores is unknown, and is not forgotten", async () => {
-  const rig = new Rig(3, Level.RangeComparisons);
+  const rig = new Rig(3);
   rig.gate = (partition, { kind }) =>
     void (partition === 1 && kind === "settle" && rig.drivers[1].apply(abandon));
   assertEquals((await rig.transact(["0k", "1k", "2k"])).outcome, "unknown");
@@ -606,32 +573,8 @@ Deno.test("a snapshot keeps a part fenced", async () => {
 });
 
 const WITH_KEY = { idempotency: bareKey("once") };
-const RANGE = { target: "range", key: "1", end: "2" };
 const FAILED = { kind: "txn-failed", operation: 0, error: "wrong-type" };
 const vetoed = (veto, usage = NO_USAGE) => appliedAs({ kind: "vetoed", veto, usage });
-
-Deno.test("a prepare has an allowance and a ticket from their feature levels on", async () => {
-  const rows = [
-    [Level.BindingVotes - 1, false, false],
-    [Level.BindingVotes, true, false],
-    [Level.BatchedTransactions - 1, true, false],
-    [Level.BatchedTransactions, true, true],
-  ];
-  for (const [level, ...expected] of rows) {
-    const { run, prepare } = createCoordinator({ level });
-    run(BOTH);
-    await flush();
-    const [{ allowance, ticket }] = prepare.open();
-    assertEquals([allowance !== undefined, ticket !== undefined], expected);
-  }
-});
-
-Deno.test("a lease is compared only from the level of range comparisons on", async () => {
-  const level = Level.RangeComparisons - 1;
-  const command = txn([put("1x")], [{ target: "lease", key: "2x", lease: 1 }]);
-  const response = createCoordinator({ level }).run(command);
-  assertEquals(await peek(response), featureLevelError(Level.RangeComparisons, level));
-});
 
 Deno.test("the else branch is read only after a false comparison, and reports its failure", async () => {
   const command = { ...BOTH, else: [get("1e")] };
@@ -725,12 +668,10 @@ Deno.test("a holder's transaction is coordinated here, and its prepares name its
 
 Deno.test("a forwarded transaction is declined by the wrong node, and keeps its sender's limits", async () => {
   const forwarded = { command: BOTH, limits: txnLimits(7) };
-  const declined = [
-    createColocated("b").coordinator.runForwarded(forwarded, 1000),
-    createCoordinator({ level: Level.First, colocation: { accepts: () => true } })
-      .coordinator.runForwarded(forwarded, 1000),
-  ];
-  assertEquals(await peek(Promise.all(declined)), repeat(2, () => NOT_LEADER));
+  assertEquals(
+    await peek(createColocated("b").coordinator.runForwarded(forwarded, 1000)),
+    NOT_LEADER,
+  );
   const { coordinator, prepare } = createColocated("a");
   const response = coordinator.runForwarded(forwarded, 1000);
   assertEquals(coordinator.forwardedCount, 1);
@@ -863,23 +804,6 @@ Deno.test("a transaction gets back the time of each pause, but never runs beyond
   }
 });
 
-Deno.test("a lagging leader gets older prepares, except for a range, which has none", async () => {
-  const rejection = featureLevelError(2, 1);
-  for (const compares of [[], [RANGE]]) {
-    const { run, prepare, clock } = createCoordinator();
-    const response = run({ ...BOTH, compares });
-    const forms = [];
-    for (let i = 0; i < 3; i++) {
-      const [{ ticket, allowance }] = prepare.open();
-      forms.push(ticket !== undefined ? "ticket" : allowance ? "allowance" : "plain");
-      await prepare.answer(rejection, rejection);
-      await clock.step();
-    }
-    assertEquals(forms, ["ticket", "allowance", compares.length > 0 ? "allowance" : "plain"]);
-    assertEquals(await peek(response), compares.length > 0 ? "pending" : rejection);
-  }
-});
-
 Deno.test("a veto with an idempotency key counts only once its partition has recorded it", async () => {
   const rows = [[appliedAs(FAILED), FAILED], [appliedAs({ kind: "settled" })], [LOST]];
   for (const [recorded, result] of rows) {
@@ -919,17 +843,5 @@ Deno.test("a veto does not count while another part's vote is missing", async ()
     await write.answer(LOST);
     await clock.advance(2);
     assertEquals([await peek(response), prepare.open().length], ["pending", 2]);
-  }
-});
-
-Deno.test("a failed check of the history ends an older transaction without an effect", async () => {
-  const command = { ...BOTH, compares: [{ target: "absentSince", key: "1w", revision: 0 }] };
-  const rows = [[OVERLOADED, OVERLOADED], [LOST, failure("unavailable", "none", LOST.detail)]];
-  for (const [checked, expected] of rows) {
-    const { run, prepare, write } = createCoordinator({ level: Level.BindingVotes - 1 });
-    const response = run(command);
-    assertEquals(write.open(), ["txn 1"]);
-    await write.answer(checked);
-    assertEquals([await peek(response), prepare.open()], [expected, []]);
   }
 });

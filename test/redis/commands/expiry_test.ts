@@ -8,11 +8,12 @@ import { handle, recordWith } from "./calls.ts";
 const NOW_MS = 1000;
 const plan = (request) =>
   handle("operations", request, {
-    context: { clock: { wallMs: () => NOW_MS }, service: { levelOf: () => 1 } },
+    context: { clock: { wallMs: () => NOW_MS } },
   });
 
 Deno.test("a time becomes a deadline or a TTL, clamped to the safe integers from 0", () => {
   const at = (timeMs) => ({ kind: "at", timeMs });
+  const wall = (timeMs) => ({ kind: "wall", timeMs });
   const after = (ttlMs) => ({ kind: "after", ttlMs });
   const secondsMax = INT64_MAX / 1000n;
   for (
@@ -20,13 +21,13 @@ Deno.test("a time becomes a deadline or a TTL, clamped to the safe integers from
       ["EXPIRE k 2", after(2000)],
       ["PEXPIRE k 1", after(1)],
       ["PEXPIRE k 0", at(0)],
-      ["EXPIREAT k 2", at(2000)],
+      ["EXPIREAT k 2", wall(2000)],
       ["PEXPIREAT k -1", at(0)],
       [`EXPIRE k -${secondsMax}`, at(0)],
-      [`EXPIREAT k ${secondsMax}`, at(Number.MAX_SAFE_INTEGER)],
-      [`PEXPIREAT k ${INT64_MAX}`, at(Number.MAX_SAFE_INTEGER)],
+      [`EXPIREAT k ${secondsMax}`, wall(Number.MAX_SAFE_INTEGER)],
+      [`PEXPIREAT k ${INT64_MAX}`, wall(Number.MAX_SAFE_INTEGER)],
       [`PEXPIRE k ${INT64_MAX - BigInt(NOW_MS)}`, after(Number.MAX_SAFE_INTEGER)],
-      ["SET k v EXAT 2", at(2000)],
+      ["SET k v EXAT 2", wall(2000)],
       ["SET k v PX 1 PX 2", after(2)],
     ]
   ) assertEquals(plan(request).operations[0].expiry, expiry, request);

@@ -1,7 +1,6 @@
 // Tests SCAN, KEYS, DBSIZE, RANDOMKEY and the flushes.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { listMatching } from "../../../src/redis/commands/keyspace.ts";
 import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
@@ -112,35 +111,15 @@ Deno.test("RANDOMKEY draws evenly across prefixes, ranges and partitions", async
   assertEquals([...counts].filter(([, { length }]) => length < 60 || length > 140), []);
 });
 
-Deno.test("below its feature level, RANDOMKEY returns a key beside a random position", async () => {
-  for (
-    const [keys, position, side, expected] of [
-      ["ka kc ke kg", 0.5, 0.4, "ke"],
-      ["ka kc ke kg", 0.5, 0.5, "kc"],
-      ["ka kc ke kg", 0.99, 0, "kg"],
-      ["k ka kz", 0.5, 0, "ka"],
-      ["k ka kz", 0.5, 0.5, "k"],
-      ["kaa kc", 0, 0.5, "kaa"],
-      ["k", 0, 0, "k"],
-    ]
-  ) {
-    const { node, context, send } = createKeyspace(keys);
-    node.levelOf = () => Level.OneCluster;
-    // The position is followed by two random bytes.
-    const draws = [position, 0, 0, side];
-    context.random = { int: (count) => count - 1, float: () => draws.shift() };
-    assertEquals(await send("RANDOMKEY"), expected, `${keys} at ${position}, ${side}`);
-  }
-  assertEquals(await createKeyspace("a redis-select-1/b", { database: 1 }).send("RANDOMKEY"), "b");
-});
-
 Deno.test("RANDOMKEY returns a key that it has seen, if the others vanish meanwhile", async () => {
   for (const [pages, expected] of [[["a"], "a"], [["a", "z"], "z"], [["", "z"], null]]) {
     const { node, context, send } = createKeyspace("");
-    node.levelOf = () => Level.OneCluster;
     context.random = { int: () => 0, float: () => 0 };
-    node.scanPage = () =>
-      Promise.resolve({ ok: true, records: Array.from(pages.shift() ?? "", (key) => ({ key })) });
+    // The even draw finds no key, so a key beside a random position is taken.
+    node.scanPage = (_, { want }) => {
+      const keys = want === "count" ? "" : pages.shift() ?? "";
+      return Promise.resolve({ ok: true, count: 0, records: Array.from(keys, (key) => ({ key })) });
+    };
     assertEquals(await send("RANDOMKEY"), expected);
   }
 });

@@ -1,7 +1,6 @@
 // Tests commands that one frontend forwards to another, also when requests or responses are lost.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
   REDIS_FORWARDED_SIZE_BYTES_MAX,
   REDIS_RECEIPTS_SIZE_BYTES_MAX,
@@ -156,13 +155,10 @@ Deno.test("the messages of a command whose response is lost are published once",
   assertEquals(pushes.map((push) => String(push.items ?? push).at(-1)), ["1", "2"]);
 });
 
-Deno.test("the outcome stays unknown while the partition does not respond, and below level 28", async () => {
+Deno.test("the outcome stays unknown while the partition does not respond", async () => {
   const silent = await openForwarding({}, losesResponse);
   silent.context.dispatcher.submitAsNode = () => Promise.resolve(failureOf("no-leader"));
   assertEquals(await silent.offload("rpush k a"), [LOST]);
-  const old = await openForwarding({}, losesResponse);
-  old.node.levelOf = () => Level.Progress;
-  assertEquals(await old.offload("rpush k a"), [LOST]);
 });
 
 Deno.test("a reply that is too large for a receipt stays on its node, or else is sent only once", async () => {

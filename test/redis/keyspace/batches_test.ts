@@ -1,7 +1,6 @@
 // Tests the batching of store operations from several connections.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
   READ_RECORDS_MAX,
   REDIS_BATCH_SIZE_BYTES_MAX,
@@ -30,7 +29,6 @@ function createBatcher(overrides = {}, options = {}) {
     });
   const service = {
     leads: () => false,
-    levelOf: () => Level.First,
     readMany: (_, query, options) =>
       hold(query.keys, options, query, { ok: true, records: query.keys.map((key) => record(key)) }),
     write: ({ then }, _, options) => {
@@ -122,14 +120,12 @@ Deno.test("a batch is filled up to its limits of operations and bytes, and has a
   }
 });
 
-Deno.test("a read carries a size limit if its leader understands it", async () => {
-  const follower = (level) => ({ leads: () => false, levelOf: () => level });
+Deno.test("a read carries a size limit", async () => {
   for (
     const [overrides, count, expected] of [
       [{ leads: () => true }, 1, 5],
       [{ leads: () => true }, 2, REDIS_READ_RESULTS_SIZE_BYTES_MAX],
-      [follower(Level.SnapshotReads), 1, 5],
-      [follower(Level.SnapshotReads - 1), 1, undefined],
+      [{ leads: () => false }, 1, 5],
     ]
   ) {
     const { requests, submit } = createBatcher(overrides);

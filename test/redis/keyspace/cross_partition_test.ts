@@ -1,7 +1,6 @@
 // Tests reads and commits across partitions.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import { Keyspace } from "../../../src/redis/keyspace/keyspace.ts";
 import { failureOf, FakeNode } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -17,11 +16,6 @@ function createKeyspace(overrides = {}) {
   };
   return new Keyspace({ ...options, service, timeoutMs: 100 });
 }
-
-Deno.test("the feature level across partitions is the lowest", () => {
-  const levelOf = (partition) => partition === 7 ? Level.Reservations : Level.Tiering;
-  assertEquals(createKeyspace({ levelOf }).levelOf(-1), Level.Tiering);
-});
 
 Deno.test("only unconditional reads avoid two-phase commit, and both present the reservation", async () => {
   const readAtomically = asyncSpy({ ok: true, records: [record("a"), undefined], timeMs: 5 });

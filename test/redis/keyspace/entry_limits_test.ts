@@ -1,12 +1,9 @@
 // Tests the limits of a Redis request's transaction.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
-  TXN_COMPARES_MAX,
   TXN_ENTRY_COMPARES_MAX,
   TXN_ENTRY_OPERATIONS_MAX,
-  TXN_OPERATIONS_MAX,
   TXN_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { checkEntryLimits } from "../../../src/redis/keyspace/entry_limits.ts";
@@ -14,28 +11,17 @@ import type { TxnOperation } from "../../../src/store/types.ts";
 import { hasRevision, put, remove } from "../doubles.ts";
 
 Deno.test("a transaction may fill a log entry exactly, in each of its partitions", () => {
-  const check = (writeCount: number, readCount: number, isLarge: boolean, farCount = 0) => {
+  const check = (writeCount: number, readCount: number, farCount = 0) => {
     const operations = Array<TxnOperation>(writeCount).fill({ kind: "delete", key: "k" })
       .fill({ kind: "delete", key: "far" }, 0, farCount);
     const compare = { target: "revision", key: "k", operator: "=", revision: 0 } as const;
-    const keyspace = {
-      homeOf: (key: string) => key.length,
-      levelOf: () => isLarge ? Level.Reservations : Level.Tiering,
-    };
-    return checkEntryLimits(operations, Array(readCount).fill(compare), { keyspace, partition: 1 })
-      ?.text;
+    const keyspace = { homeOf: (key: string) => key.length };
+    return checkEntryLimits(operations, Array(readCount).fill(compare), keyspace)?.text;
   };
-  for (
-    const [writesMax, readsMax, isLarge, where] of [
-      [TXN_OPERATIONS_MAX, TXN_COMPARES_MAX, false, "feature level"],
-      [TXN_ENTRY_OPERATIONS_MAX, TXN_ENTRY_COMPARES_MAX, true, "in each partition"],
-    ] as const
-  ) {
-    assertEquals(check(writesMax, readsMax, isLarge), undefined);
-    assertStringIncludes(check(writesMax + 1, 0, isLarge)!, where);
-    assertStringIncludes(check(0, readsMax + 1, isLarge)!, where);
-  }
-  assertEquals(check(TXN_ENTRY_OPERATIONS_MAX + 1, 0, true, 1), undefined);
+  assertEquals(check(TXN_ENTRY_OPERATIONS_MAX, TXN_ENTRY_COMPARES_MAX), undefined);
+  assertStringIncludes(check(TXN_ENTRY_OPERATIONS_MAX + 1, 0)!, "in each partition");
+  assertStringIncludes(check(0, TXN_ENTRY_COMPARES_MAX + 1)!, "in each partition");
+  assertEquals(check(TXN_ENTRY_OPERATIONS_MAX + 1, 0, 1), undefined);
 });
 
 Deno.test("keys, values and their overhead may fill the size of a log entry exactly", () => {
@@ -51,7 +37,7 @@ Deno.test("keys, values and their overhead may fill the size of a log entry exac
 });
 
 Deno.test("one partition may take its full share while another has keys too", () => {
-  const keyspace = { homeOf: (key: string) => key, levelOf: () => Level.Reservations };
+  const keyspace = { homeOf: (key: string) => key };
   const operations = [...Array(TXN_ENTRY_OPERATIONS_MAX).fill(remove()), remove("far")];
-  assertEquals(checkEntryLimits(operations, [], { keyspace, partition: 1 }), undefined);
+  assertEquals(checkEntryLimits(operations, [], keyspace), undefined);
 });

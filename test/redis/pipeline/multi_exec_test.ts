@@ -1,7 +1,6 @@
 // Tests how the queued commands of a transaction are routed, planned, ordered and answered.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
   READ_RECORDS_MAX,
   REDIS_READ_RESULTS_SIZE_BYTES_MAX,
@@ -139,13 +138,10 @@ Deno.test("a speculative transaction knows all its keys, its local replies and w
   assertEquals((await choose(["long"]).speculate()).isLong, true);
 });
 
-Deno.test("a watched absent key is compared with its history from that feature level on", async () => {
-  for (const [level, target] of [[Level.Absences - 1, "exists"], [Level.Absences, "absentSince"]]) {
-    const { choose, node } = await openExec();
-    node.level = level;
-    assertEquals(await choose(["del k"], { w: { revision: 0, seenAt: 0 } }).steps(), [0]);
-    assertEquals(node.writes[0].command.compares.at(-1).target, target);
-  }
+Deno.test("a watched absent key is compared with its history", async () => {
+  const { choose, node } = await openExec();
+  assertEquals(await choose(["del k"], { w: { revision: 0, seenAt: 0 } }).steps(), [0]);
+  assertEquals(node.writes[0].command.compares.at(-1).target, "absentSince");
 });
 
 Deno.test("a transaction aborts if the history of a watched absent key is unavailable", async () => {

@@ -1,7 +1,6 @@
 // Tests the execution, validation, commit and retry of one batch.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
   REDIS_CONFLICTS_MAX,
   REDIS_READ_ROUNDS_MAX,
@@ -11,7 +10,6 @@ import {
 import { busy } from "../../../src/node/api/errors.ts";
 import {
   BatchCommitter,
-  chooseLimits,
   COMMIT_DIVERGED,
   TOO_MANY_CONFLICTS,
 } from "../../../src/redis/scheduling/batch_commit.ts";
@@ -484,11 +482,4 @@ Deno.test("a pause of scripts delays a batch, which then reads a local replica a
     pause.resolve();
     assertEquals(await outcome, [reply]);
   }
-});
-
-Deno.test("collections stay inline in a partition that has no large collections", () => {
-  const choose = (level) =>
-    chooseLimits({ keyspace: { levelOf: () => level }, documentSizeBytesMax: () => 5 }, 7)
-      .documentSizeBytesMax;
-  assertEquals([choose(Level.LargeCollections), choose(Level.LargeCollections - 1)], [5, Infinity]);
 });

@@ -1,7 +1,6 @@
 // Tests the attempts of a request that needs more than one time slice.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../src/base/levels.ts";
 import {
   REDIS_CONFLICTS_MAX,
   REDIS_LONG_HELD_BYTES_MAX,
@@ -49,11 +48,6 @@ async function run(keyspace: FakeKeyspace, command, options = {}, canForward = f
   return replies === undefined
     ? reply ?? failure ?? (key ? { sendTo: keyspace.homeOf(key) } : reason)
     : replies[0];
-}
-
-/** Returns a keyspace whose leaders send no excerpts. */
-function createOld(keyspace: FakeKeyspace): FakeKeyspace {
-  return Object.assign(keyspace, { levelOf: () => Level.OneCluster });
 }
 
 /** Reads two keys of a remote partition at different indexes, which needs a validation. */
@@ -302,40 +296,8 @@ Deno.test("a move is repeated as a copy if the request scheduler out to span par
   }
 });
 
-Deno.test("a request on a remote collection is forwarded if it can be, or else fetches the items", async () => {
-  const tooMuch = new ErrorReply("ERR too much");
+Deno.test("a request on a remote collection is forwarded if it can be", async () => {
   assertEquals(await run(createRemote(largeRecord("k")), countingSet(), {}, true), { sendTo: 7 });
-  for (
-    const [responses, expected] of [
-      [["changed"], 1],
-      [Array(REDIS_CONFLICTS_MAX).fill("changed"), TOO_MANY_CONFLICTS],
-      [Array(REDIS_CONFLICTS_MAX).fill("fetched"), 1],
-      [[{ failure: TIMEOUT }], TIMEOUT],
-      [[{ reply: tooMuch }], tooMuch],
-    ]
-  ) {
-    assertEquals(
-      await run(
-        createOld(createRemote(largeRecord("k"))).script("items", ...responses),
-        countingSet(),
-      ),
-      expected,
-    );
-  }
-});
-
-Deno.test("a collection that no snapshot has frozen is fetched, or awaits the next if it is too large", async () => {
-  const pinned = ["unpin", "pin 7", "read k in s"];
-  for (
-    const [response, log] of [
-      [undefined, ["items k in s", "read k in s", "unpin"]],
-      [{ reply: new ErrorReply("ERR too much") }, ["items k in s", ...pinned]],
-    ]
-  ) {
-    const keyspace = createOld(new FakeKeyspace(largeRecord("k"))).script("confirm", GONE);
-    assertEquals(await run(keyspace.script("items", response), countingSet()), 1);
-    assertEquals(keyspace.log.slice(3, 6 + log.length), [...pinned, ...log]);
-  }
 });
 
 Deno.test("long requests that do not fit together take turns, and one that never fits fails", async () => {

@@ -551,7 +551,7 @@ Deno.test("the values of a request are marked as draining only if it removes som
       ],
     ]
   ) {
-    const txn = createTxn([setRecord("set", "a", "b")], { marksDraining: true });
+    const txn = createTxn([setRecord("set", "a", "b")]);
     change(txn);
     const marked = txn.operations().filter((operation) => operation.isDraining);
     assertEquals(
@@ -563,23 +563,4 @@ Deno.test("the values of a request are marked as draining only if it removes som
       `${change}`,
     );
   }
-});
-
-Deno.test("nothing is marked as draining in a partition whose level lacks the mark", () => {
-  const txn = createTxn([record("old")], { marksDraining: false });
-  txn.run(toPlan([put(), remove("old")]));
-  assertEquals(txn.operations(), [put(), remove("old")]);
-});
-
-Deno.test("at a level without its mark, a large result drains unless the disk is low", () => {
-  const drains = (sizeBytes, isLow) => {
-    const txn = createTxn([record("old")], {
-      marksDraining: true,
-      isDiskLow: () => isLow,
-      valueSizeBytesMax: sizeBytes,
-    });
-    txn.run(toPlan([{ ...put(), value: new Uint8Array(sizeBytes) }, remove("old")]));
-    return txn.operations()[0].isDraining === true;
-  };
-  assertEquals([drains(10, true), drains(9000, false), drains(9000, true)], [true, true, false]);
 });

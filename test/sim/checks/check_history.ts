@@ -36,11 +36,6 @@ export interface CheckResult {
 
 /** Facts about the run that affect the expiry checks. */
 export interface RunConditions {
-  /**
-   * Whether a wall clock was set back while the cluster could not log a clock lag. Partition time
-   * may then jump forward by any amount.
-   */
-  readonly wallSetBack: boolean;
   /** Whether messages are prompt and at most one clock is wrong, so that TTLs are exact. */
   readonly hasPromptLinks?: boolean;
   readonly hasDrift?: boolean;
@@ -162,7 +157,7 @@ function checkTtl(
   put: RecordedCall,
   seen: RecordedCall,
   absent: boolean | undefined,
-  { wallSetBack, hasPromptLinks, hasDrift, lastElectionMs }: RunConditions,
+  { hasPromptLinks, hasDrift, lastElectionMs }: RunConditions,
 ): string | undefined {
   const { ttlMs } = put;
   if (absent === true) {
@@ -170,7 +165,7 @@ function checkTtl(
     const ageMs = seen.returnMs! - put.callMs;
     const errorMs = PROMPT_STEP_MS_MAX + (hasDrift ? SLEWING_MS_MAX : 0);
     const leastMs = hasPromptLinks ? ttlMs - errorMs : ttlMs / DRIFT - STEP_MS_MAX;
-    if (wallSetBack || ageMs >= leastMs) return undefined;
+    if (ageMs >= leastMs) return undefined;
     return `expired ${ageMs.toFixed(0)} ms after a put with a TTL of ${ttlMs} ms`;
   }
   if (absent === false && ttlMs !== undefined) {

@@ -5,7 +5,7 @@ import type { KvInput, KvOutput } from "../../../checker/mod.ts";
 import type { RecordedCall } from "../workloads/clients.ts";
 import { checkHistory, findExpiryViolation } from "./check_history.ts";
 
-const CALM = { wallSetBack: false, lastElectionMs: 0 };
+const CALM = { lastElectionMs: 0 };
 
 /** Builds sequential calls that each start at the given time and take 10 ms. */
 function calls(
@@ -76,7 +76,6 @@ Deno.test("findExpiryFlaw() detects early expiry unless a clock was set back", (
     findExpiryViolation(early, CALM) ?? "",
     "expired 1010 ms after a put with a TTL of 5000 ms",
   );
-  assertEquals(findExpiryViolation(early, { ...CALM, wallSetBack: true }), undefined);
   const due = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 5000],
     [6000, get, { status: 404 }],

@@ -8,7 +8,7 @@ import { findReaderViolation, type ReaderObservations } from "./check_readers.ts
 import type { SeenPage, SeenStale } from "../workloads/readers.ts";
 import type { WatchSession } from "../workloads/watchers.ts";
 
-const CALM = { wallSetBack: false, lastElectionMs: 0 };
+const CALM = { lastElectionMs: 0 };
 const PARTITION = 1;
 
 /** Builds sequential acknowledged writes of 10 ms each, with the given revisions. */

@@ -1,7 +1,6 @@
 // Checks that a cluster has healed: every group must tolerate as many failures as the living nodes
 // allow. The expectation follows from the documented guarantees, and shares no code with the planner.
 
-import { Level } from "../../../src/base/levels.ts";
 import { META_VOTERS_MAX } from "../../../src/base/limits.ts";
 import { type ClusterMap, intendedVoters, type Member } from "../../../src/partition/mod.ts";
 import type { Scheduler } from "../world/clock.ts";
@@ -55,7 +54,7 @@ function lacksThirdHost(map: ClusterMap, living: readonly Member[]): boolean {
   const voters = map.members.filter(({ nodeId }) =>
     map.partitions.some(({ replicas }) => replicas.some((ref) => ref.nodeId === nodeId))
   );
-  return map.level >= Level.OneCluster && living.length >= 3 &&
+  return living.length >= 3 &&
     listDomainSizes(living, "host").length < 3 &&
     listDomainSizes([...living, ...voters], "host").length >= 3;
 }

@@ -17,8 +17,6 @@ export const WAIVERS = {
   "a late deadline beside faulty disks": "it expires late while the leader cannot commit",
   "a late deadline beside a wrong clock": "late by at most the error of the wrong clock",
   "expiry beside two wrong clocks": "One wrong clock does not make a key [expire](#clocks) early",
-  "a feature of a later level":
-    "**A cluster that has not finished an upgrade** lacks the corrections",
   "a reader whose history has been dropped":
     "A watch that [may have missed a change](http/watches.md#resuming) gets 410.",
   "an UNKNOWN that the Redis page lists":

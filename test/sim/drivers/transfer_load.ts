@@ -33,8 +33,6 @@ export interface ContentionOptions {
   readonly durationMs: number;
   readonly nodes?: number;
   readonly seed?: number;
-  /** The cluster's feature level. Defaults to the newest. */
-  readonly level?: number;
 }
 
 export interface ContentionResult {
@@ -53,11 +51,10 @@ const PARTITIONS = 8;
 const BYSTANDER_PAUSE_MS = 20;
 
 export async function runContention(options: ContentionOptions): Promise<ContentionResult> {
-  const { nodes = 3, seed = 1, level } = options;
-  const protocol = level === undefined ? undefined : { oldest: 1, newest: level };
+  const { nodes = 3, seed = 1 } = options;
   const result = { commits: 0, refusals: 0, entries: 0, latencies: new Map(), errors: [] };
   await withIdleCluster(
-    { nodes, partitions: PARTITIONS, seed, protocol, checksInvariants: true },
+    { nodes, partitions: PARTITIONS, seed, checksInvariants: true },
     (cluster) => runClients(cluster, { ...options, seed }, result),
   );
   return result;

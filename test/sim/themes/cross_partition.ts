@@ -113,8 +113,7 @@ export const everythingAtOnce: Theme = (random, drawn) => {
   return {
     options: {
       ...options,
-      // Caches cannot poll a cluster that starts on the first release.
-      cacheClients: options.beginsOld ? 0 : 1,
+      cacheClients: 1,
       // Limit contention and latency, or the transactions may not finish before the run's deadline.
       listAppenders: Math.min(4, options.listAppenders ?? 0),
       partitions: Math.min(3, options.partitions),

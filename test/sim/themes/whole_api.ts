@@ -1,6 +1,5 @@
 // Themes that run the whole-API workload (`workloads/api/`).
 
-import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { drawFault, restrictToNodes } from "../faults/faults.ts";
 import { drawLimits, GROWTH_LIMITS, RETENTION_LIMITS } from "../limits/ranges.ts";
 import type { SimOptions } from "../schedule.ts";
@@ -77,12 +76,10 @@ export const wholeApi: Theme = (random, drawn) => {
   };
 };
 
-/** Runs `wholeApi` during a rolling upgrade from the previous feature level, or an older one. */
+/** Runs `wholeApi` during a rolling upgrade from the serving floor. */
 export const wholeApiUpgrade: Theme = (random, drawn) => {
   const { options, faults } = wholeApi(random, drawn);
-  const olderLevel = random.pick([1, 6, 15, 1 + random.int(NEWEST_LEVEL - 1)]);
-  const oldLevel = random.chance(0.5) ? NEWEST_LEVEL - 1 : olderLevel;
-  return { options: { ...options, beginsOld: true, oldLevel }, faults };
+  return { options: { ...options, beginsOld: true }, faults };
 };
 
 /** Runs the modelled requests of `wholeApi` and few of its programs, briefly and on three nodes, which is cheap. */

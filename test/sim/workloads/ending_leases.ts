@@ -3,7 +3,6 @@
 // both of its keys or neither (invariant: pinned-leases). A lease of the SDK must also cover the
 // partitions that it reaches while it is being released (invariant: own-lease).
 
-import { Feature } from "../../../src/base/levels.ts";
 import type { TxnDocument, TxnResult } from "../../../src/client/txn.ts";
 import { type Aim, type BurstHost, type BurstWorkload, requireThat } from "./burst.ts";
 import { type Settled, SharedClient } from "./shared_client.ts";
@@ -88,8 +87,7 @@ export class EndingLeaseWorkload implements BurstWorkload {
     const attachments: Attachment[] = [];
     while (attachments.length < ATTACHMENTS_MAX && !attachments.at(-1)?.result.error) {
       const key = `${lease.key}/${this.#count++}`;
-      const maySpan = env.featureLevel() >= Feature.anyKeys;
-      const witness = `${maySpan ? prober.findTag(env.random.pick(partitions)) : ""}${key}+`;
+      const witness = `${prober.findTag(env.random.pick(partitions))}${key}+`;
       const result = await this.#send([key, witness], {
         then: [
           { op: "put", key, value: "1", lease: lease.lease, leaseKey: lease.key },

@@ -81,7 +81,7 @@ export class Watcher {
     const { nodes, scheduler, trace } = this.#host;
     const node = this.#random.pick(nodes.filter(({ retired }) => !retired));
     // A stale watch may start at an earlier position, but must miss no change after it either.
-    const isStale = !this.#host.options.beginsOld && (this.#connections + this.#index) % 3 === 1;
+    const isStale = (this.#connections + this.#index) % 3 === 1;
     const consistency = isStale ? "&consistency=stale" : "";
     const path = `/watch?prefix=${encodeURIComponent(this.prefix)}${consistency}`;
     const resumed = this.#lastId;

@@ -126,9 +126,9 @@ export class MemberPolls {
 export interface LeadsResponse extends DiskReport {
   /** The data partitions that the responding node leads. */
   readonly leads: readonly PartitionId[];
-  /** Whether the node has joined, and is not yet proven. Older versions omit it. */
+  /** Whether the node has joined, and is not yet proven. */
   readonly isNew?: true;
-  /** The distances to the other voting members, if the leaders gather. Older versions omit it. */
+  /** The distances to the other voting members, if the leaders gather. */
   readonly roundTripsMs?: RoundTrips | undefined;
 }
 

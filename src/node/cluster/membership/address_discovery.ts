@@ -85,7 +85,7 @@ export async function findDuplicateProcess(
   ]);
   // Compare nonces, not addresses: another address may reach this process, and this node's own host
   // name may reach another.
-  const isOther = identity?.nodeId === nodeId && identity.bootNonce !== undefined &&
+  const isOther = identity?.nodeId === nodeId &&
     identity.bootNonce !== bootNonce;
   return isOther ? newest : undefined;
 }

@@ -23,8 +23,8 @@ export type ControlRequest =
     readonly passedOn?: true;
     /** Whether `details.zone` comes from an `assignedZone`, and so outlasts the node's restarts. */
     readonly isZoneAssigned?: true;
-    /** The last `namesake` that the node has received, or "". Releases before 0.6.0 omit it. */
-    readonly namesake?: NodeId;
+    /** The last `namesake` that the node has received, or "". */
+    readonly namesake: NodeId;
   }
   /** Instructs a new node to join the given cluster, or gives a member a newer map. */
   | { readonly ask: "adopt"; readonly clusterId: string; readonly map: string }
@@ -33,8 +33,6 @@ export type ControlRequest =
     readonly ask: "moved";
     readonly nodeId: NodeId;
     readonly details: MemberDetails;
-    /** Set only by 0.5.0, and ignored. */
-    readonly passedOn?: true;
   }
   /** Requests the cluster map that the node has applied. */
   | { readonly ask: "map" };
@@ -44,8 +42,8 @@ export interface Identity {
   readonly details: MemberDetails;
   readonly clusterId: string;
   readonly genesis?: string;
-  /** Random ID of the responding process. Nodes of the first release omit it. */
-  readonly bootNonce?: number;
+  /** Random ID of the responding process. */
+  readonly bootNonce: number;
 }
 
 /** A control response. Which fields are present depends on the request. */

@@ -170,10 +170,9 @@ function hasLostData(member: Member, { name, peer }: MemberDetails): boolean {
 /**
  * Returns whether the claimant may have used the member's address before the member did. A request
  * can outlive its sender, so only a claim that names the member is known to be the newer of the two.
- * Earlier releases never name one, and are trusted.
  */
 function mayPredate({ namesake }: Claim, { nodeId }: Member): boolean {
-  return namesake !== undefined && namesake !== nodeId;
+  return namesake !== nodeId;
 }
 
 /**

@@ -78,7 +78,7 @@ export class LeaderHandover {
   /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */
   #rank(nodeId: NodeId): Rank {
     const { linkCosts, liveness, memberPolls, topology } = this.#deps;
-    // An older version does not announce its links, so they count as no better than this node's.
+    // The links of a member that has not announced them count as no better than this node's.
     const { unusable, relayed } = linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!;
     const isUnwanted = memberPolls.isSlow(nodeId) ||
       topology.member(nodeId)?.state !== "active";

@@ -1,7 +1,6 @@
 // Tests of a node's view of the members' health: silence, damage, link costs and memory pressure.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { ClusterHealth } from "../../../../src/node/cluster/health/cluster_health.ts";
 import { MemberHealth } from "../../../../src/node/cluster/health/member_health.ts";
 import { PeerShortages } from "../../../../src/node/cluster/health/peer_shortages.ts";
@@ -114,21 +113,19 @@ Deno.test("damage is forgotten when the map no longer has the replica", () => {
   assertEquals(health.status().damaged, new Map([[0, new Set([1, 4])]]));
 });
 
-function createTracker(level: number = NEWEST_LEVEL) {
+function createTracker() {
   const clock = new VirtualClock();
   const memory = { isFull: false, memoryFill: 0 };
-  const reserve = { isReached: false };
   const sent: string[] = [];
   const down = new Set();
   const tracker = new PeerShortages({
     clock,
     memory,
     nodeId: "a",
-    hosting: { tiering: { reserve }, stores: () => [[1], [2]] },
+    hosting: { stores: () => [[1], [2]] },
     leaders: { leaderOf: (partition: number) => partition === 1 ? "c" : undefined },
     topology: {
       map: {
-        level,
         members: replicas,
         partitions: [{ replicas: replicas.slice(0, 2) }, { replicas }],
       },
@@ -143,24 +140,8 @@ function createTracker(level: number = NEWEST_LEVEL) {
     tracker.announcer.tick();
     return sent.splice(0).join();
   };
-  return { tracker, clock, memory, reserve, down, sentAt };
+  return { tracker, clock, memory, down, sentAt };
 }
-
-Deno.test("a node reports only the pressure that the feature level defines", () => {
-  const rows = [
-    [Level.First, true, ""],
-    [Level.HistoryTrimAndReplicaCount - 1, false, ""],
-    [Level.HistoryTrimAndReplicaCount, false, "b2,c2"],
-    [Level.Tiering - 1, true, "b1,c1"],
-    [Level.Tiering, true, "b5,c5"],
-  ] as const;
-  for (const [level, isFull, expected] of rows) {
-    const { memory, reserve, sentAt } = createTracker(level);
-    Object.assign(memory, { isFull, memoryFill: 1 });
-    reserve.isReached = true;
-    assertEquals(sentAt(0), expected, `level ${level}`);
-  }
-});
 
 Deno.test("the pressure of a member that has gone is forgotten", () => {
   const { tracker, clock } = createTracker();
@@ -171,14 +152,13 @@ Deno.test("the pressure of a member that has gone is forgotten", () => {
 });
 
 Deno.test("a follower that delays writes has histories trimmed only if its stores are the cause", () => {
-  const rows = [[NEWEST_LEVEL, false], [NEWEST_LEVEL, true], [Level.Progress - 1, false]] as const;
-  const verdicts = rows.map(([level, isShort]) => {
-    const [follower, leader] = [createTracker(level), createTracker(level).tracker];
+  const verdicts = [false, true].map((isShort) => {
+    const [follower, leader] = [createTracker(), createTracker().tracker];
     Object.assign(follower.memory, { delaysWrites: true, isShort });
     leader.onNotification("b", parseInt(follower.sentAt(0).slice(1)));
     return [leader.hasWaitingFollower(1), leader.hasFollowerAwaitingTrim(1)];
   });
-  assertEquals(verdicts, [[true, false], [true, true], [true, true]]);
+  assertEquals(verdicts, [[true, false], [true, true]]);
 });
 
 Deno.test("writes do not wait for a follower that has died while it was freeing memory", () => {

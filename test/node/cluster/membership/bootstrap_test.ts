@@ -2,6 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { SERVING_FLOOR } from "../../../../src/base/levels.ts";
 import { adoptGenesis, bootstrap } from "../../../../src/node/cluster/membership/bootstrap.ts";
 import { Founding } from "../../../../src/node/cluster/membership/founding.ts";
 import { decodeGenesis, encodeGenesis } from "../../../../src/partition/mod.ts";
@@ -9,17 +10,24 @@ import { A, CLUSTER_ID, createDetails, createLevelLog, toNodeId } from "../../fa
 import { createVirtualTime } from "../../job_harness.ts";
 import { createControlNetwork, createMetadata } from "./control_network.ts";
 
-function formatGenesis(names, level = 7) {
+function formatGenesis(names, level = SERVING_FLOOR) {
   const members = [...names].map((name) => ({ nodeId: toNodeId(name), ...createDetails(name) }));
-  const genesis = { level, clusterId: CLUSTER_ID, replication: 3, partitionCount: 2, members };
+  const genesis = {
+    level,
+    clusterId: CLUSTER_ID,
+    replication: 3,
+    partitionCount: 2,
+    gathersWhileSmall: true,
+    members,
+  };
   return new TextDecoder().decode(encodeGenesis(genesis));
 }
 
 const GENESIS = formatGenesis("abc");
 
-/** Responds as a new node at level 7 that accepts the genesis record. */
+/** Responds as a new node at level 30 that accepts the genesis record. */
 function respondAsNew([name], _request, onVersion, changes = {}) {
-  onVersion?.(7);
+  onVersion?.(SERVING_FLOOR);
   const identity = { nodeId: toNodeId(name), details: createDetails(name), clusterId: "" };
   return { ok: true, identity: { ...identity, ...changes } };
 }
@@ -77,9 +85,9 @@ Deno.test("initial nodes with the same ID cannot create a cluster", async () => 
 
 Deno.test("a node adopts a record that lists it, and resumes from a complete one", async () => {
   const polling = start("b", respondWith({ clusterId: CLUSTER_ID, genesis: GENESIS }));
-  assertEquals([(await polling.finish()).level, polling.foreign], [7, []]);
+  assertEquals([(await polling.finish()).level, polling.foreign], [SERVING_FLOOR, []]);
   const restarted = start("b", respondAsNew, { genesis: GENESIS, genesisComplete: true });
-  assertEquals([(await restarted.finish()).level, restarted.calls], [7, []]);
+  assertEquals([(await restarted.finish()).level, restarted.calls], [SERVING_FLOOR, []]);
 });
 
 Deno.test("a node that finds a cluster without itself is told to join it", async () => {

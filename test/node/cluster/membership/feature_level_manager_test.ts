@@ -7,12 +7,12 @@ import { createFieldLog, createVirtualTime } from "../../job_harness.ts";
 /** The version of a dead member that has been replaced. */
 const REPLACED = 0;
 
-/** Creates member a, which supports level 5, in a cluster at level 3. */
+/** Creates member a, which supports level 32, in a cluster at level 30. */
 function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
   const { scheduler, clock } = createVirtualTime();
   const { log, listEvents } = createFieldLog();
   const map = {
-    level: 3,
+    level: 30,
     members: ["c", "b", "a"].map((name) => ({ nodeId: name, name })),
     partitions: [],
   };
@@ -28,7 +28,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     log,
     raiseAfterMs,
     nodeId: "a",
-    newest: 5,
+    newest: 32,
     topology: { map },
     memberHealth: { isReplaced: (nodeId: string) => versions[nodeId] === REPLACED },
     hosting: { meta: () => ({ replica }) },
@@ -46,33 +46,33 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
 }
 
 Deno.test("only the meta group's leader raises the level, and only if the delay is finite", async () => {
-  const follower = createManager({ b: 5, c: 5 });
+  const follower = createManager({ b: 32, c: 32 });
   follower.replica.isLeader = false;
   assertEquals([await follower.tickUntil(2000), follower.manager.view().raisesInMs], [[], 0]);
-  const { manager, scheduler, tickUntil } = createManager({ b: 5, c: 5 }, Infinity);
+  const { manager, scheduler, tickUntil } = createManager({ b: 32, c: 32 }, Infinity);
   assertEquals(await tickUntil(2000), []);
-  assertEquals(manager.view(), { level: 3, newest: 5, heldBackBy: [] });
+  assertEquals(manager.view(), { level: 30, newest: 32, heldBackBy: [] });
   assertEquals((await scheduler.settle(manager.raise(1000))).ok, true);
-  assertEquals(await tickUntil(0), ["5 of cba at 2000"]);
+  assertEquals(await tickUntil(0), ["32 of cba at 2000"]);
 });
 
 Deno.test("a requested raise names the members that hold the level back", async () => {
   const rows = [
-    [{ c: 4 }, "b, which is unreachable; c, which supports only level 4"],
-    [{ b: 3, c: 5 }, "b, which supports only level 3"],
+    [{ c: 31 }, "b, which is unreachable; c, which supports only level 31"],
+    [{ b: 30, c: 32 }, "b, which supports only level 30"],
   ] as const;
   for (const [versions, names] of rows) {
     const { manager, map, scheduler } = createManager(versions);
     const response = await scheduler.settle(manager.raise(1000));
     assertEquals(response.ok || response.detail, `the feature level is held back by ${names}`);
-    map.level = 5;
+    map.level = 32;
     assertEquals(manager.view().heldBackBy, []);
   }
 });
 
 Deno.test("a requested raise goes as far as all members allow, or confirms the newest level", async () => {
-  for (const [level, b] of [[3, 4], [5, 5]]) {
-    const { manager, map, scheduler, tickUntil } = createManager({ b, c: 5 });
+  for (const [level, b] of [[30, 31], [32, 32]]) {
+    const { manager, map, scheduler, tickUntil } = createManager({ b, c: 32 });
     map.level = level;
     assertEquals((await scheduler.settle(manager.raise(1000))).ok, true);
     assertEquals(await tickUntil(0), [`${b} of cba at 0`]);
@@ -80,9 +80,23 @@ Deno.test("a requested raise goes as far as all members allow, or confirms the n
 });
 
 Deno.test("an unreachable member holds the level back until it has been replaced", async () => {
-  const versions = { b: 5 };
+  const versions = { b: 32 };
   const { manager, tickUntil } = createManager(versions);
   assertEquals([await tickUntil(2000), manager.view().heldBackBy], [[], [{ name: "c" }]]);
   versions.c = REPLACED;
-  assertEquals([await tickUntil(2500), manager.view().heldBackBy], [["5 of cba at 2000"], []]);
+  assertEquals([await tickUntil(2500), manager.view().heldBackBy], [["32 of cba at 2000"], []]);
+});
+
+Deno.test("a cluster below the serving floor rises to it at once, without an unreachable member", async () => {
+  const { manager, map, tickUntil } = createManager({ b: 32 }, 3_600_000);
+  map.level = 15;
+  assertEquals([manager.view().raisesInMs, await tickUntil(500)], [0, ["30 of cba at 0"]]);
+});
+
+Deno.test("with an infinite delay, only a request raises a cluster to the serving floor", async () => {
+  const { manager, map, scheduler, tickUntil } = createManager({ b: 32 }, Infinity);
+  map.level = 15;
+  assertEquals(await tickUntil(2000), []);
+  assertEquals((await scheduler.settle(manager.raise(1000))).ok, true);
+  assertEquals(await tickUntil(0), ["30 of cba at 2000"]);
 });

@@ -1,13 +1,12 @@
 // Tests of the membership protocol of one node, against scripted peers.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import {
   decodeControl,
   encodeControl,
 } from "../../../../src/node/cluster/membership/control_messages.ts";
 import { Membership } from "../../../../src/node/cluster/membership/membership.ts";
-import { failure, featureLevelError } from "../../../../src/node/api/errors.ts";
+import { failure } from "../../../../src/node/api/errors.ts";
 import { encodeMap } from "../../../../src/partition/mod.ts";
 import {
   A,
@@ -150,7 +149,6 @@ const ELSEWHERE = { details: { ...createDetails("b"), peer: "new:1" } };
 Deno.test("a lost member is removed for a namesake at its address, or once it is dead", async () => {
   const rows = [
     [{}, { namesake: B }],
-    [{}, {}],
     [{ isLost: true }, { ...ELSEWHERE, namesake: "" }],
   ];
   for (const [state, changes] of rows) {
@@ -211,21 +209,6 @@ Deno.test("a namesake at another address waits, and is passed on once to the met
     assertEquals(await joinAsB(node, { leader }, { ...ELSEWHERE, ...changes }), [reason, false]);
     assertEquals([node.calls, node.requests.every(({ passedOn }) => passedOn)], [calls, true]);
   }
-});
-
-Deno.test("a read replica asks to join only a cluster whose level has that role", async () => {
-  const level = Level.Reservations;
-  const responses = [
-    { ...refused("no map"), map: createMapResponse().map },
-    { ok: true },
-    createMapResponse({ level: level - 1 }),
-    createMapResponse({ level }),
-    createMapResponse({ level }),
-  ];
-  const node = createMembership({ ...NEW, role: "read-replica", respond: () => responses.shift() });
-  await node.scheduler.settle(node.membership.join(["x:1"]));
-  assertEquals(node.requests.map(({ ask }) => ask), ["map", "map", "map", "map", "join"]);
-  assertEquals(node.lines[2][1].reason, featureLevelError(level, level - 1).detail);
 });
 
 Deno.test("a fetched map must be a success from the same cluster", async () => {
@@ -296,7 +279,7 @@ Deno.test("a duplicate process is sought at this node's address in the newest ma
 
 Deno.test("only a process with this node's ID and another boot nonce is a duplicate", async () => {
   for (
-    const identity of [{ nodeId: A, bootNonce: 7 }, { nodeId: A }, { nodeId: B, bootNonce: 8 }]
+    const identity of [{ nodeId: A, bootNonce: 7 }, { nodeId: B, bootNonce: 8 }]
   ) {
     assertEquals(await findDuplicate([locateA("a:1", 6)], identity), undefined);
   }

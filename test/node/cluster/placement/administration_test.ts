@@ -1,14 +1,8 @@
 // Tests of which admin operations are rejected, and of the commands that the others propose.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { Administration } from "../../../../src/node/cluster/placement/administration.ts";
-import {
-  failure,
-  featureLevelError,
-  unknownMember,
-  unknownPartition,
-} from "../../../../src/node/api/errors.ts";
+import { failure, unknownMember, unknownPartition } from "../../../../src/node/api/errors.ts";
 import { ALL_HEALTHY, Capacity } from "../../../../src/partition/mod.ts";
 import { createMap, createMembers, createTopology, D } from "../../fake_members.ts";
 import { FAILURE } from "../../peer/peer_messages.ts";
@@ -56,18 +50,6 @@ Deno.test("a replication factor reports the missing members and the failures it 
   const members = createMembers("abcd", { d: { state: "draining" } });
   assertEquals(await set({ members }), { ...ACCEPTED, missing: 2, survives: 2 });
   assertEquals(await set({ result: FAILURE }), FAILURE);
-});
-
-Deno.test("settings need their feature level", async () => {
-  const rows = [
-    [Level.HistoryTrimAndReplicaCount, (admin) => admin.setCopies(3, false, 50)],
-    [Level.Reservations, (admin) => admin.placeLeaders("gathered", 50)],
-  ];
-  for (const [level, set] of rows) {
-    assertEquals((await set(createAdmin({ level }).admin)).ok, true);
-    const older = createAdmin({ level: level - 1 }).admin;
-    assertEquals(await set(older), featureLevelError(level, level - 1));
-  }
 });
 
 Deno.test("a move needs a partition, a source with a voter and a reachable target", async () => {

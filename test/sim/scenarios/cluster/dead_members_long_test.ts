@@ -135,7 +135,7 @@ Deno.test("a replaced member of an older version is told so on its return, and r
   const onLog = (node, _message, { reason }) => node === "n0" && reasons.add(reason);
   await withCluster({ ...OPTIONS, onLog }, async (cluster) => {
     const [old, other] = cluster.nodes;
-    old.reconfigure({ protocol: { oldest: 1, newest: NEWEST_LEVEL - 1 } });
+    old.reconfigure({ protocol: { oldest: NEWEST_LEVEL - 1, newest: NEWEST_LEVEL - 1 } });
     cluster.start();
     await cluster.settle();
     await replace(cluster, old, "m0");

@@ -2,7 +2,6 @@
 // and reads of keys whose deadline passed without an entry (invariant: reads-await-expiry).
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 
@@ -129,17 +128,6 @@ Deno.test("a restarted follower reports the time of its leader, not of its last 
     assert(own.bytes < 1000, "the follower did not serve the read");
     assertAlmostEquals(own.timeMs, (await read(cluster, leader, "k")).timeMs, 50);
   }));
-
-Deno.test("a follower forwards its reads to a leader of an older version", () => {
-  const protocol = { oldest: 1, newest: Level.Progress - 1 };
-  return withIdleCluster({ nodes: 3, partitions: 1, protocol }, async (cluster) => {
-    const { leader, follower } = findRoles(cluster);
-    await put(cluster, leader, "k", "v");
-    spreadOut(cluster);
-    const { record, ms } = await read(cluster, follower, "k");
-    assert(record.value === "v" && ms < 3 * ONE_WAY_MS, `${ms} ms`);
-  });
-});
 
 Deno.test("reads that wait for a new leader miss a key that expired during the election", () =>
   withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {

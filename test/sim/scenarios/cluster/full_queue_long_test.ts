@@ -1,7 +1,6 @@
 // Tests that a cluster at its memory limit can be emptied, and that only draining uses its reserve.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
@@ -17,10 +16,6 @@ const PAYLOAD = Array.from({ length: 60_000 }, () => String.fromCharCode(40 + ra
 );
 
 async function connect(cluster: IdleCluster): Promise<RedisUser> {
-  const { api } = cluster.nodes[0];
-  const isRaised = () =>
-    api.dataPartitions().every((one) => api.levelOf(one) >= Level.Reservations);
-  await cluster.until("the newest feature level", 30_000, isRaised);
   return await RedisUser.connect(cluster, cluster.nodes[0]);
 }
 

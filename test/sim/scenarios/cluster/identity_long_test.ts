@@ -117,7 +117,11 @@ function wipeFounders(options, changes, outageMs) {
 
 for (const newest of [NEWEST_LEVEL, NEWEST_LEVEL - 1]) {
   Deno.test(`founders that are wiped together join if one has a seed, at level ${newest}`, async () => {
-    await wipeFounders({ ...OPTIONS, protocol: { oldest: 1, newest } }, { join: ["m0:1"] }, 1000);
+    await wipeFounders(
+      { ...OPTIONS, protocol: { oldest: NEWEST_LEVEL - 1, newest } },
+      { join: ["m0:1"] },
+      1000,
+    );
   });
 }
 

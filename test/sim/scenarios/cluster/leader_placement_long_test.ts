@@ -1,7 +1,6 @@
 // Tests that the leader placement follows the setting and the membership alone.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { ignoringProcessExit, withCluster } from "../../idle_cluster.ts";
 import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts";
 
@@ -122,22 +121,6 @@ Deno.test("a leading node that has hung takes no partition back", () =>
     }
   }));
 
-Deno.test("an upgraded cluster keeps its leaders spread", () => {
-  const protocol = { oldest: 1, newest: Level.OneServer };
-  return withServices({ partitions: 3, protocol }, async (rig) => {
-    const { cluster, sleep } = rig;
-    for (const node of cluster.nodes) {
-      node.crash();
-      node.reconfigure({ protocol: undefined });
-      node.start();
-      await sleep(3000);
-    }
-    await sleep(15_000);
-    assert(cluster.view(cluster.nodes[0]).featureLevel.level >= Level.Defaults);
-    assertEquals(countLeaders(cluster), [1, 1, 1]);
-  });
-});
-
 Deno.test("with gathered leaders, a transaction on eight partitions takes two rounds", () =>
   withServices({ partitions: 8 }, async (rig) => {
     const { cluster, apis, key, timed } = rig;
@@ -150,11 +133,3 @@ Deno.test("with gathered leaders, a transaction on eight partitions takes two ro
       assertEquals([ok, Math.floor(ms / roundMs)], [true, rounds]);
     }
   }));
-
-Deno.test("below feature level 24, leaders stay spread", () => {
-  const protocol = { oldest: 1, newest: Level.Reservations - 1 };
-  return withServices({ protocol }, async ({ apis: [api] }) => {
-    assertEquals((await api.administration.placeLeaders("gathered", 1000)).code, "feature-level");
-    assertEquals(api.cluster().leaderPlacement.reason, "gathering needs feature level 24");
-  });
-});

@@ -2,7 +2,6 @@
 // reads by themselves, and nothing that happens to them reaches the clients of the voters.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { type IdleCluster, type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
 import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
@@ -230,21 +229,10 @@ Deno.test("a damaged read replica is repaired, and a removed one leaves every gr
   });
 });
 
-Deno.test("a read replica waits for the feature level, and a role cannot change", async () => {
-  const protocol = { oldest: 1, newest: Level.Tiering };
+Deno.test("a read replica cannot change its role", async () => {
   await ignoringProcessExit(() =>
-    withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {
+    withIdleCluster(OPTIONS, async (cluster) => {
       const edge = cluster.join("e0", "read-replica");
-      edge.reconfigure({ protocol: undefined });
-      await cluster.run(2000);
-      const [core] = cluster.nodes;
-      const added = await cluster.post(core, "/cluster/members", { action: "add", peer: "e0:1" });
-      assertEquals([added.json.code, cluster.view(core).members.length], ["feature-level", 3]);
-      for (const node of cluster.nodes.slice(0, 3)) {
-        node.crash();
-        node.reconfigure({ protocol: undefined });
-        node.start();
-      }
       await cluster.until("the read replica is ready", 20_000, () => isReady(edge));
       edge.crash();
       edge.reconfigure({ role: undefined });

@@ -2,7 +2,6 @@
 // the responses between nodes of this version and older ones.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import {
   decodeReadResponse,
   encodeReadRequest,
@@ -106,15 +105,5 @@ Deno.test("a malformed voted read gets a failure and keeps the link open", async
     }
     assertEquals((await cluster.fetch(follower, "/key/k")).status, 200);
     assert(!events.includes("peer.inbound_closed"));
-  });
-});
-
-Deno.test("links of an older version carry neither votes nor binary responses", async () => {
-  const protocol = { oldest: 1, newest: Level.ForwardedReadVotes - 1 };
-  await withIdleCluster({ nodes: 3, partitions: 1, protocol }, async (cluster) => {
-    const { follower, seen } = await prepare(cluster);
-    assertEquals((await cluster.fetch(follower, "/key/k")).status, 200);
-    assertEquals((await cluster.fetch(follower, "/key/k", { method: "DELETE" })).status, 200);
-    assertEquals(seen, { rounds: 1, kinds: [RequestKind.Read, RequestKind.Write], tags: [0, 0] });
   });
 });

@@ -3,15 +3,16 @@
 // entry that it does not support. A node that did would exit and fail the test.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
+import { NEWEST_LEVEL, SERVING_FLOOR } from "../../../../src/base/levels.ts";
 import type { LevelView } from "../../../../src/node/service.ts";
 import type { ProtocolVersions } from "../../../../src/transport/mod.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
-const OLD: ProtocolVersions = { oldest: 1, newest: Level.First };
-const NEW: ProtocolVersions = { oldest: 1, newest: Level.Levels };
+const [LOW, HIGH] = [SERVING_FLOOR, NEWEST_LEVEL];
+const OLD: ProtocolVersions = { oldest: LOW, newest: LOW };
+const NEW: ProtocolVersions = { oldest: LOW, newest: HIGH };
 const HOUR_MS = 3_600_000;
 
 /** Returns the protocol versions of the links that `node` dialled, sorted by peer name. */
@@ -97,26 +98,26 @@ Deno.test("nodes can be upgraded one by one, and one can be rolled back", async 
         () => JSON.stringify(all()) === JSON.stringify(expected),
       );
     await use(cluster, 0);
-    await linked([[1, 1], [1, 1], [1, 1]]);
+    await linked([[LOW, LOW], [LOW, LOW], [LOW, LOW]]);
     await replace(cluster, n0, NEW);
     await use(cluster, 1);
-    await linked([[1, 1], [1, 1], [1, 1]]);
+    await linked([[LOW, LOW], [LOW, LOW], [LOW, LOW]]);
     assertEquals(levelOf(cluster, n0), {
-      level: 1,
-      newest: 2,
-      heldBackBy: [{ name: "n1", level: 1 }, { name: "n2", level: 1 }],
+      level: LOW,
+      newest: HIGH,
+      heldBackBy: [{ name: "n1", level: LOW }, { name: "n2", level: LOW }],
     });
     await replace(cluster, n1, NEW);
     await use(cluster, 2);
-    await linked([[2, 1], [2, 1], [1, 1]]);
+    await linked([[HIGH, LOW], [HIGH, LOW], [LOW, LOW]]);
     await replace(cluster, n2, NEW);
     await use(cluster, 3);
-    await linked([[2, 2], [2, 2], [2, 2]]);
+    await linked([[HIGH, HIGH], [HIGH, HIGH], [HIGH, HIGH]]);
     await replace(cluster, n1, OLD);
     await use(cluster, 4);
-    await linked([[1, 2], [1, 1], [2, 1]]);
+    await linked([[LOW, HIGH], [LOW, LOW], [HIGH, LOW]]);
     assert(cluster.nodes.every((node) => cluster.view(node).members.length === 3));
-    await allAt(cluster, Level.First);
+    await allAt(cluster, LOW);
   });
 });
 
@@ -128,7 +129,7 @@ Deno.test("raising the feature level reaches quiesced groups and locks out older
     await replace(cluster, n1, NEW);
     const early = await raise();
     assertEquals(early.status, 409);
-    assertMatch(early.json.detail, /held back by n2, which supports only level 1/);
+    assertMatch(early.json.detail, /held back by n2, which supports only level 30/);
     await replace(cluster, n2, NEW);
     await stop(cluster, n0);
     await cluster.until(
@@ -144,11 +145,11 @@ Deno.test("raising the feature level reaches quiesced groups and locks out older
     await isReady(cluster, n0);
     await use(cluster, 1);
     await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
-    await allAt(cluster, Level.First);
+    await allAt(cluster, LOW);
     assertEquals((await raise()).status, 200);
-    await allAt(cluster, Level.Levels);
+    await allAt(cluster, HIGH);
     await use(cluster, 2);
-    assertEquals(levelOf(cluster, n2), { level: 2, newest: 2, heldBackBy: [] });
+    assertEquals(levelOf(cluster, n2), { level: HIGH, newest: HIGH, heldBackBy: [] });
     assertEquals((await raise()).status, 200, "raising the level must be idempotent");
 
     // A new node that runs the old version cannot establish a link, so it never joins.
@@ -166,14 +167,14 @@ Deno.test("the feature level rises automatically some time after the last upgrad
     await replace(cluster, n0, NEW);
     await replace(cluster, n1, NEW);
     await cluster.run(25_000);
-    assertEquals(levelOf(cluster, n0).level, Level.First);
+    assertEquals(levelOf(cluster, n0).level, LOW);
     await replace(cluster, n2, NEW);
     await cluster.run(10_000);
     const { level, raisesInMs } = levelOf(cluster, n0);
-    assertEquals(level, Level.First);
+    assertEquals(level, LOW);
     assert(raisesInMs !== undefined && raisesInMs > 0 && raisesInMs < 11_000, `${raisesInMs}`);
     await cluster.run(12_000);
-    await allAt(cluster, Level.Levels);
+    await allAt(cluster, HIGH);
     await use(cluster, 1);
   });
 });
@@ -209,10 +210,10 @@ Deno.test("a new cluster with one older node starts at that node's level", async
     cluster.start();
     for (const node of cluster.nodes) await isReady(cluster, node);
     assertEquals(levelOf(cluster, cluster.nodes[0]), {
-      level: Level.First,
+      level: LOW,
       newest: NEWEST_LEVEL,
-      heldBackBy: [{ name: "n1", level: 1 }],
+      heldBackBy: [{ name: "n1", level: LOW }],
     });
-    await allAt(cluster, Level.First);
+    await allAt(cluster, LOW);
   });
 });

@@ -1,8 +1,7 @@
 // Tests that the status routes, the metrics and the dashboard tell the truth about partial failures,
 // and that the meta group survives a zone.
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
+import { assertEquals, assertMatch } from "@std/assert";
 import { summarizeHealth } from "../../../../src/dashboard/health.ts";
 import { composeView } from "../../../../src/http/dashboard/build_view.ts";
 // Loaded in advance, because the simulator bans what prom-client uses while it loads.
@@ -99,17 +98,6 @@ Deno.test("the number of meta voters follows the zones as members join", async (
     await cluster.waitForMoves(30_000);
     assertEquals([metaVoters(first), await zonesTolerated()], [5, 1]);
   });
-});
-
-Deno.test("below its feature level, the meta group keeps the voters that older versions plan", async () => {
-  const protocol = { oldest: 1, newest: Level.Tiering };
-  await withIdleCluster(
-    { nodes: 5, partitions: 1, zones: [..."bcaaa"], protocol },
-    async (cluster) => {
-      await cluster.run(5000);
-      assert(cluster.nodes.every((node) => metaVoters(node) === 5));
-    },
-  );
 });
 
 Deno.test("a node that hears the others but can dial none of them is not ready", async () => {

@@ -1,7 +1,6 @@
 // Tests that Redis cursors, scripts and redirects work whichever node a connection reaches.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_SCRIPTS_MAX } from "../../../../src/base/limits.ts";
 import { numbered } from "../../../redis/doubles.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
@@ -76,28 +75,6 @@ Deno.test("a node that has missed a cursor while it was paused goes on with the 
     cluster.scheduler.schedule(1000, () => incarnation.resume());
     const rest = await scanInTurn([paused], (next) => ["SCAN", next], cursor);
     assertEquals([...listed, ...rest].sort(), KEYS.toSorted());
-  });
-});
-
-Deno.test("a cursor has the form that older nodes resolve until the level is raised", async () => {
-  const protocol = { oldest: Level.First, newest: Level.Unattended };
-  await withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {
-    const users = await connectToAll(cluster);
-    await users[0].call("MSET", ...KEYS.flatMap((key) => [key, "v"]));
-    assert(Number((await users[0].call("SCAN", 0))[0]) >= 2 ** 52);
-    assertEquals(await scanInTurn(users, (cursor) => ["SCAN", cursor]), KEYS.toSorted());
-  });
-});
-
-Deno.test("nodes share no cursors or scripts while an older node may be present", async () => {
-  const protocol = { oldest: Level.First, newest: Level.OneCluster - 1 };
-  await withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {
-    const [a, b] = await connectToAll(cluster);
-    await a.call("MSET", ...KEYS.flatMap((key) => [key, "v"]));
-    const [cursor] = await a.call("SCAN", 0);
-    assertEquals(await b.call("SCAN", cursor), "error: ERR invalid cursor");
-    assertEquals(await b.call("SCRIPT", "EXISTS", await a.call("SCRIPT", "LOAD", "return 1")), [0]);
-    assertEquals(await scanInTurn([a], (next) => ["SCAN", next]), KEYS.toSorted());
   });
 });
 

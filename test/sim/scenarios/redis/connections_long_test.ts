@@ -1,7 +1,6 @@
 // Tests that CLIENT, tracking redirects and MONITOR reach the connections of all nodes.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
@@ -29,27 +28,25 @@ function observeClose({ client }: RedisUser): () => boolean {
 }
 
 Deno.test("CLIENT LIST, UNBLOCK and KILL reach every node, but not from the cluster port", async () => {
-  for (const protocol of [undefined, { oldest: Level.First, newest: Level.Unattended }]) {
-    await withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {
-      const { users: [a, b, c], ids } = await connectToAll(cluster);
-      assertEquals([await listIds(a), new Set(ids).size], [new Set(ids), 3]);
-      const blocked = b.send("BLPOP", "jobs", 0);
-      await cluster.run(100);
-      assertEquals(await a.transaction([["CLIENT", "UNBLOCK", ids[1]]]), [1]);
-      await cluster.run(100);
-      assertEquals(await blocked, [null]);
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const { users: [a, b, c], ids } = await connectToAll(cluster);
+    assertEquals([await listIds(a), new Set(ids).size], [new Set(ids), 3]);
+    const blocked = b.send("BLPOP", "jobs", 0);
+    await cluster.run(100);
+    assertEquals(await a.transaction([["CLIENT", "UNBLOCK", ids[1]]]), [1]);
+    await cluster.run(100);
+    assertEquals(await blocked, [null]);
 
-      const direct = await RedisUser.connect(cluster, cluster.nodes[0], 91);
-      assertEquals(await listIds(direct), new Set([ids[0], await direct.call("CLIENT", "ID")]));
-      assertEquals(await direct.call("CLIENT", "KILL", "ID", ids[2]), 0);
-      assertMatch(await direct.call("CLIENT", "TRACKING", "ON", "REDIRECT", ids[2]), /not exist/);
+    const direct = await RedisUser.connect(cluster, cluster.nodes[0], 91);
+    assertEquals(await listIds(direct), new Set([ids[0], await direct.call("CLIENT", "ID")]));
+    assertEquals(await direct.call("CLIENT", "KILL", "ID", ids[2]), 0);
+    assertMatch(await direct.call("CLIENT", "TRACKING", "ON", "REDIRECT", ids[2]), /not exist/);
 
-      const closed = [a, b, c].map(observeClose);
-      assertEquals(await a.call("CLIENT", "KILL", "ID", ids[2]), 1);
-      await cluster.run(100);
-      assertEquals(closed.map((isClosed) => isClosed()), [false, false, true]);
-    });
-  }
+    const closed = [a, b, c].map(observeClose);
+    assertEquals(await a.call("CLIENT", "KILL", "ID", ids[2]), 1);
+    await cluster.run(100);
+    assertEquals(closed.map((isClosed) => isClosed()), [false, false, true]);
+  });
 });
 
 Deno.test("a silent node delays CLIENT LIST briefly, and reuses no ID after a restart", async () => {

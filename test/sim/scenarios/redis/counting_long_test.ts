@@ -1,7 +1,6 @@
 // Tests DBSIZE in a transaction: it is atomic, and costs neither the keys' names nor a pause.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { Meter } from "../../costs/meter.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
@@ -73,9 +72,7 @@ for (const [name, options] of Object.entries(CLUSTERS)) {
     }));
 }
 
-const OLD = { nodes: 3, protocol: { oldest: 1, newest: Level.Unattended - 1 } };
-
-for (const [name, options] of Object.entries({ ...CLUSTERS, "an old level": OLD })) {
+for (const [name, options] of Object.entries(CLUSTERS)) {
   Deno.test(`DBSIZE in MULTI agrees with the keys that it reads, on ${name}`, () =>
     withClients(options, async ([reader, lister, marker, mover, adder]) => {
       // The database always has these four keys, and `extra` more.

@@ -1,7 +1,6 @@
 // Tests that no concurrent command carries old data through a flush or a range deletion.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { fill, settle, withRedisCluster } from "./placement.ts";
 import { range } from "../../../support/arrays.ts";
@@ -84,20 +83,18 @@ for (const [name, deleteAll] of Object.entries(DELETIONS)) {
     }));
 }
 
-for (const level of [Level.Unattended, Level.Progress]) {
-  Deno.test(`garbage collection carries no sorted set through a flush at level ${level}`, () =>
-    withRedisCluster(
-      { nodes: 3, partitions: 1, protocol: { oldest: 1, newest: level } },
-      async ({ dial, locate }) => {
-        const client = await dial(locate("scores").leader);
-        await fillDatabase(client);
-        await fill(client, "ZADD", "scores", 10_000, (i) => [i, `player${i * 7919 % 10_000}`]);
-        await client.call("ZREMRANGEBYRANK", "scores", 0, 4999);
-        await client.call("FLUSHALL");
-        assertEquals(await client.call("DBSIZE"), 0);
-      },
-    ));
-}
+Deno.test("garbage collection carries no sorted set through a flush", () =>
+  withRedisCluster(
+    { nodes: 3, partitions: 1 },
+    async ({ dial, locate }) => {
+      const client = await dial(locate("scores").leader);
+      await fillDatabase(client);
+      await fill(client, "ZADD", "scores", 10_000, (i) => [i, `player${i * 7919 % 10_000}`]);
+      await client.call("ZREMRANGEBYRANK", "scores", 0, 4999);
+      await client.call("FLUSHALL");
+      assertEquals(await client.call("DBSIZE"), 0);
+    },
+  ));
 
 Deno.test("the leaders finish a flush whose node fails after it has started", () =>
   withRedisCluster({ nodes: 3, partitions: 2 }, async ({ cluster, dial }) => {

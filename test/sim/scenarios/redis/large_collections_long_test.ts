@@ -1,7 +1,6 @@
 // Tests cross-partition Redis commands on large collections.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_LONG_GRACE_MS } from "../../../../src/base/limits.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
@@ -123,7 +122,6 @@ for (const end of ["CLIENT KILL", "a disconnect"]) {
   Deno.test(`${end} ends a long script that was forwarded to another node`, async () => {
     await withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
       const { api } = cluster.nodes[0];
-      await cluster.until("the newest level", 30_000, () => api.levelOf(0) >= Level.OneCluster);
       const node = cluster.nodes.find((node) =>
         node.api.applied(api.partitionOf("list")) === undefined
       )!;

@@ -1,7 +1,6 @@
 // Tests function libraries that many clients change through all nodes.
 
 import { assertEquals, assertLess } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { LIBRARIES_KEY } from "../../../../src/base/library_keys.ts";
 import { settle, withRedisCluster } from "./placement.ts";
 import { range } from "../../../support/arrays.ts";
@@ -9,10 +8,10 @@ import { range } from "../../../support/arrays.ts";
 const toCode = (library, name = library) =>
   `#!lua name=${library}\nredis.register_function('${name}', function() return '${library}' end)`;
 
-for (const level of [Level.Progress, Level.OneServer]) {
-  const options = { nodes: 5, partitions: 2, protocol: { oldest: 1, newest: level } };
-  Deno.test(`200 workers load libraries together at level ${level}`, () =>
-    withRedisCluster(options, async ({ cluster, connect, countPeerBytes, dial }) => {
+Deno.test("200 workers load libraries together", () =>
+  withRedisCluster(
+    { nodes: 5, partitions: 2 },
+    async ({ cluster, connect, countPeerBytes, dial }) => {
       await using kv = await connect();
       const workers = await Promise.all(range(200).map((i) => dial(cluster.nodes[i % 5])));
       const callAll = (toWords) =>
@@ -34,7 +33,6 @@ for (const level of [Level.Progress, Level.OneServer]) {
         await callAll((i) => ["FCALL", `f${i >> 1}`, 0]),
         replies.filter((reply) => reply !== "ERR").flatMap((winner) => [winner, winner]),
       );
-      // Nodes of the earlier level read only the set's own key.
-      assertEquals((await listRecords()).length, level === Level.Progress ? 1 : 101);
-    }));
-}
+      assertEquals((await listRecords()).length, 101);
+    },
+  ));

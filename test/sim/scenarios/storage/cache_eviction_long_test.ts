@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { latin1FromBytes } from "../../../../src/base/bytes.ts";
 import { RECEIPT_TYPE } from "../../../../src/base/content_type.ts";
-import { Level } from "../../../../src/base/levels.ts";
 import { MEMORY_SHORT_SHARE } from "../../../../src/base/limits.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
 import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
@@ -277,12 +276,6 @@ Deno.test("a reserved key is skipped, and the others are evicted meanwhile", () 
     await fill(names("c/", 1.5 * FULL));
     await renewing.stop();
     assertEquals([count(["c/reserved"]), count(["c/free"])], [1, 0]);
-  }));
-
-Deno.test("a cache rule needs its feature level", () =>
-  withServices({ protocol: { oldest: 1, newest: Level.Reservations } }, async ({ apis }) => {
-    const response = await apis[0].administration.setCache("c/", "allkeys-lru", 1000);
-    assertEquals(response.code, "feature-level");
   }));
 
 Deno.test("CONFIG SET makes one database a cache, whose evictions Redis clients can see", () => {

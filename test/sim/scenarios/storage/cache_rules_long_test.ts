@@ -1,10 +1,7 @@
 // Tests which keys a cache rule covers, and when a change of a rule takes effect.
 
 import { assert, assertEquals } from "@std/assert";
-import { findCachePolicy } from "../../../../src/base/cache_rules.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../../../src/base/content_type.ts";
-import { Level } from "../../../../src/base/levels.ts";
-import { applyCommand } from "../../../../src/partition/meta_machine.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 import { OPTIONS, put, withServices } from "../../drivers/service_calls.ts";
@@ -116,33 +113,3 @@ Deno.test("CONFIG SET may narrow the policy of an operator's rule, and never wid
     }
     assertEquals((await kv.admin.view()).caches[0].redisOnly, true);
   }));
-
-Deno.test("below its feature level, CONFIG SET in database 0 takes effect at the raise", () => {
-  const protocol = { oldest: 1, newest: Level.OneCluster };
-  return withSdkCluster({ nodes: 1, partitions: 1, redis: true, protocol }, async (rig) => {
-    await using kv = await rig.connect();
-    const redis = await rig.cluster.dialRedis(rig.cluster.nodes[0]);
-    for (const policy of ["volatile-lru", "noeviction", "allkeys-lru"]) {
-      assertEquals(await redis.call("CONFIG", "SET", "maxmemory-policy", policy), "OK");
-      assertEquals((await redis.call("CONFIG", "GET", "maxmemory-policy"))[1], policy);
-    }
-    await redis.call("SET", "key", "v");
-    const [node] = rig.cluster.nodes;
-    const { api, topology: { map } } = node.process.running.node;
-    assertEquals(api.applied(1).metadata("key").contentType, TEXT_TYPE);
-    assertEquals(findCachePolicy((await kv.admin.view()).caches, "key"), "noeviction");
-
-    const members = map.members.map(({ nodeId }) => nodeId);
-    const raise = { kind: "raiseLevel", level: Level.Unattended, members };
-    const raised = applyCommand(map, 99, raise);
-    assertEquals(raised.map.caches, [{ prefix: "", policy: "allkeys-lru", redisOnly: true }]);
-    assertEquals(raised.map.cachesEpoch, 99);
-
-    // A node of version 0.4 withdraws the policy without removing the deferred rule.
-    const kept = { prefix: "", policy: "noeviction" };
-    const withdrawn = applyCommand(map, 98, { kind: "setCache", ...kept }).map;
-    assertEquals(applyCommand(withdrawn, 99, raise).map.caches, [kept]);
-    await kv.admin.setCache("", null);
-    assertEquals((await kv.admin.view()).caches, []);
-  });
-});

@@ -1,7 +1,6 @@
 // Tests which consumers go on while a disk is low.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
@@ -200,23 +199,20 @@ Deno.test("after workers' results have been stopped, deleting a fifth restores w
   });
 });
 
-for (const level of [NEWEST_LEVEL, 28]) {
-  Deno.test(`a node without a replica stops keeping results, at level ${level}`, async () => {
-    const options = {
-      nodes: 5,
-      partitions: 2,
-      redis: true,
-      protocol: { oldest: 1, newest: level },
-    };
-    await withIdleCluster(options, async (cluster) => {
-      const outsider = cluster.nodes.find((one) => !one.process.running.node.hosting.data(2));
-      const queue = await Queue.fill(cluster, outsider, 5000);
-      await limitSpace(cluster, cluster.nodes, 230);
-      assert(await queue.keepResults(3500, 100) > MiB);
-      await queue.requireTidyWorker();
-    });
+Deno.test("a node without a replica stops keeping results", async () => {
+  const options = {
+    nodes: 5,
+    partitions: 2,
+    redis: true,
+  };
+  await withIdleCluster(options, async (cluster) => {
+    const outsider = cluster.nodes.find((one) => !one.process.running.node.hosting.data(2));
+    const queue = await Queue.fill(cluster, outsider, 5000);
+    await limitSpace(cluster, cluster.nodes, 230);
+    assert(await queue.keepResults(3500, 100) > MiB);
+    await queue.requireTidyWorker();
   });
-}
+});
 
 Deno.test("results are rejected for the short followers that a healthy leader needs", async () => {
   await withIdleCluster(GATHERED, async (cluster) => {

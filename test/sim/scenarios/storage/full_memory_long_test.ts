@@ -2,7 +2,6 @@
 // requests, and recovers when memory is freed.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 
@@ -92,13 +91,6 @@ Deno.test("the leader rejects puts when a follower with less memory is full", as
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ api }) => api);
     const [small] = apis.slice(2);
-    // Nodes exchange memory reports only above the first feature level.
-    const { topology } = cluster.nodes[2].process!.running!.node;
-    await cluster.until(
-      "the feature level is raised",
-      10_000,
-      () => topology.map.level > Level.First,
-    );
     await cluster.fetch(cluster.nodes[0], "/cluster/transfer", {
       method: "POST",
       headers: { "content-type": "application/json" },

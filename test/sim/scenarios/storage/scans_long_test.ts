@@ -2,7 +2,6 @@
 // mixed-version and degraded clusters.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { RequestKind } from "../../../../src/node/peer/peer_codec.ts";
 import { EventParser } from "../../../../src/client/watches/sse.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
@@ -39,21 +38,18 @@ async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]
   );
 }
 
-Deno.test("a scan sends one request per node, or one per partition to an older node", async () => {
+Deno.test("a scan sends one request per node", async () => {
   await withCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
-    const [first, second, older] = cluster.nodes;
-    Object.assign(older.config, { protocol: { oldest: 1, newest: Level.MultiPartitionScans - 1 } });
+    const [first, second] = cluster.nodes;
     cluster.start();
     await cluster.settle();
     for (const key of KEYS) {
       await cluster.fetch(second, `/key/${key}`, { method: "PUT", body: key });
     }
-    const led = cluster.leaderCounts();
     const kinds = await asked(first, async () => {
       assertEquals(await keysOf(cluster, first, "limit=10"), KEYS.slice(0, 10));
     });
-    const alone = Array.from({ length: led[older.name] }, () => RequestKind.Page);
-    assertEquals(kinds.toSorted((a, b) => b - a), [RequestKind.MultiPartitionPage, ...alone]);
+    assertEquals(kinds, [RequestKind.MultiPartitionPage, RequestKind.MultiPartitionPage]);
     for (const node of cluster.nodes) {
       assertEquals(await keysOf(cluster, node, ""), KEYS);
       assertEquals(await keysOf(cluster, node, "reverse&start=k100"), KEYS.slice(100).reverse());

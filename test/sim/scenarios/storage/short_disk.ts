@@ -3,7 +3,6 @@
 // They shrink limits, so run them with `--import-map=test/sim/import_map.json`.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import * as limits from "../../../../src/base/limits.ts";
 import { Liveness } from "../../../../src/node/cluster/health/liveness.ts";
 import { Wal } from "../../../../src/wal/mod.ts";
@@ -295,9 +294,7 @@ for (const fault of ["hung", "damaged"]) {
 }
 
 Deno.test("two followers that were short for a moment do not both stay away", async () => {
-  // At this level, only gossip reports a shortage.
-  const protocol = { oldest: 1, newest: Level.Unattended };
-  await withIdleCluster({ nodes: 3, partitions: 1, protocol }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const [leader, ...followers] = sortByRole(cluster);
     await write(cluster, leader, 1, () => "data/0");
     // The cut makes gossip miss the shortage.

@@ -2,7 +2,6 @@
 // prefetch before apply, streamed snapshots and the deletion of value files.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { inspect } from "../../themes/tiering/inspection.ts";
@@ -56,15 +55,12 @@ Deno.test("tiered and untiered replicas have equal states, also after power cuts
   });
 });
 
-Deno.test("nothing spills while the data fits, below the feature level, or from the history", async () => {
-  const protocol = { oldest: Level.First, newest: Level.Tiering - 1 };
-  for (const options of [{ budgetBytesOf: { n0: 2 ** 24 } }, { protocol }]) {
-    await withPartition({ nodes: 1, ...options }, async (partition, [node]) => {
-      await partition.fill(KEYS);
-      await partition.checkpoint(node);
-      assertEquals([pathsOn(node, "values"), snapshotKind(node)], [[], "image"]);
-    });
-  }
+Deno.test("nothing spills while the data fits, or from the history", async () => {
+  await withPartition({ nodes: 1, budgetBytesOf: { n0: 2 ** 24 } }, async (partition, [node]) => {
+    await partition.fill(KEYS);
+    await partition.checkpoint(node);
+    assertEquals([pathsOn(node, "values"), snapshotKind(node)], [[], "image"]);
+  });
   await withPartition({ nodes: 1 }, async (partition, [node]) => {
     await partition.write(KEYS.map((number) => partition.newPut(number)));
     await partition.cluster.run(2000);

@@ -1,7 +1,6 @@
 // Tests that the metrics, `GET /cluster` and the status report describe a node's tiered storage.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 // prom-client reads the clock when it is loaded, which a running simulation forbids.
 import "../../../../src/http/metrics.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
@@ -41,11 +40,10 @@ Deno.test("metrics and the status count hot data, cold data and cold reads", asy
   });
 });
 
-Deno.test("the status shows a feature level that is too low, and omits tiering that is off", async () => {
-  const protocol = { oldest: Level.First, newest: Level.Tiering - 1 };
-  const options = { nodes: 2, partitions: 1, protocol, budgetBytesOf: { n0: BUDGET_BYTES } };
+Deno.test("the status omits tiering that is off", async () => {
+  const options = { nodes: 2, partitions: 1, budgetBytesOf: { n0: BUDGET_BYTES } };
   await withIdleCluster(options, async (cluster) => {
     await cluster.run(200);
-    assertEquals(cluster.nodes.map((node) => viewOf(node)?.state), ["waiting", undefined]);
+    assertEquals(cluster.nodes.map((node) => viewOf(node)?.state), ["on", undefined]);
   });
 });

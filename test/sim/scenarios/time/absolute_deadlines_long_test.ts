@@ -2,7 +2,6 @@
 // partition time lags (invariants: absolute-deadlines, clock-lag, steady-time).
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { HOUR_MS, MINUTE_MS, withScene } from "./scene.ts";
 
 for (const byMs of [-HOUR_MS, HOUR_MS]) {
@@ -159,30 +158,6 @@ Deno.test("a deadline that was set after a jump forward survives the next leader
     await scene.restart(1000);
     await scene.assertLife(["absolute"], atMs - scene.wallMs);
   }));
-
-Deno.test("Unix deadlines are accepted and kept while the level is raised", () => {
-  const protocol = { oldest: 1, newest: Level.Unattended };
-  return withScene(
-    { nodes: 5, partitions: 3, protocol, raiseLevelAfterMs: 3000 },
-    async (scene) => {
-      for (const node of scene.live) node.reconfigure({ protocol: undefined });
-      await scene.restart(100);
-      const atMs = scene.wallMs + 6000;
-      const users = [];
-      for (const node of scene.live) users.push(await scene.connect(node));
-      const isRaised = ({ api }) => api.levelOf(1) >= Level.Progress;
-      assert(!scene.live.some(isRaised));
-      const keys = [];
-      for (let roundsLeft = 5; roundsLeft > 0; roundsLeft -= Number(scene.live.some(isRaised))) {
-        for (const user of users) {
-          keys.push(`k${keys.length}`);
-          assertEquals(await user.call("SET", keys.at(-1), 1, "PXAT", atMs), "OK");
-        }
-      }
-      await scene.assertLife(keys, atMs - scene.wallMs);
-    },
-  );
-});
 
 Deno.test("TIME follows the majority's clocks on a node whose clock is wrong", () =>
   withScene({ offsetsMs: [HOUR_MS] }, async (scene) => {

@@ -1,7 +1,6 @@
 // Tests that a script commits although the keys that it reads keep expiring.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
@@ -18,9 +17,6 @@ const INTERVAL_MS = 60;
 for (const [partitions, nodeIndex] of [[1, 0], [1, 1], [3, 2]]) {
   Deno.test(`a script over expiring keys of ${partitions} partitions commits at node ${nodeIndex}`, async () => {
     await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
-      const { api } = cluster.nodes[0];
-      const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= Level.OneCluster);
-      await cluster.until("the newest feature level", 30_000, isRaised);
       const user = await RedisUser.connect(cluster, cluster.nodes[nodeIndex]);
       await user.transaction(Array.from(
         { length: KEY_COUNT },

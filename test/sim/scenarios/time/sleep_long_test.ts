@@ -1,7 +1,6 @@
 // Tests that sleep and downtime count toward TTLs, and that steps do not (invariant: sleep-counts).
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { HOUR_MS, MINUTE_MS, withScene } from "./scene.ts";
 
 /** Asserts a remaining TTL, which each sleep may have left 2 s too long. */
@@ -99,19 +98,16 @@ Deno.test("an only replica that wakes without its peers takes writes, which keep
     await assertDeadline(scene, "new", endMs, 0);
   }));
 
-for (const lacks of ["permission", "level"]) {
-  const protocol = lacks === "level" ? { oldest: 1, newest: Level.Progress } : undefined;
-  Deno.test(`nodes without the ${lacks} take a sleep for a step`, () =>
-    withScene({ protocol }, async (scene) => {
-      if (!protocol) scene.live.forEach(({ process }) => process.clock.sleptMs = undefined);
-      await scene.call("SET", "relative", 1, "EX", 60);
-      await scene.call("SET", "absolute", 1, "PXAT", scene.wallMs + MINUTE_MS);
-      scene.suspend(HOUR_MS);
-      await scene.call("SET", "new", 1, "EX", 60);
-      await scene.run(600);
-      assertEquals(await scene.call("MGET", "relative", "absolute", "new"), ["1", null, "1"]);
-    }));
-}
+Deno.test("nodes without the permission take a sleep for a step", () =>
+  withScene({}, async (scene) => {
+    scene.live.forEach(({ process }) => process.clock.sleptMs = undefined);
+    await scene.call("SET", "relative", 1, "EX", 60);
+    await scene.call("SET", "absolute", 1, "PXAT", scene.wallMs + MINUTE_MS);
+    scene.suspend(HOUR_MS);
+    await scene.call("SET", "new", 1, "EX", 60);
+    await scene.run(600);
+    assertEquals(await scene.call("MGET", "relative", "absolute", "new"), ["1", null, "1"]);
+  }));
 
 for (const wrongMs of [0, 8000]) {
   Deno.test(`a step back that a restart reverses after ${wrongMs} ms ends nothing early`, () =>

@@ -2,7 +2,6 @@
 // neither each other nor plain requests. Time is virtual, so the results are deterministic.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
@@ -30,10 +29,9 @@ for (const mode of ["soldOut", "ranges"] as const) {
   });
 }
 
-const CASES = [[15, 5], [Level.BatchedTransactions - 1, 5], [NEWEST_LEVEL, 0], [NEWEST_LEVEL, 25]];
-for (const [level, delayMs] of CASES) {
-  Deno.test(`at level ${level}, a wide transaction from ${delayMs} ms away commits among narrow ones`, () => {
-    const options = { nodes: 3, partitions: 8, seed: 1, protocol: { oldest: 1, newest: level } };
+for (const delayMs of [0, 25]) {
+  Deno.test(`a wide transaction from ${delayMs} ms away commits among narrow ones`, () => {
+    const options = { nodes: 3, partitions: 8, seed: 1 };
     return withIdleCluster(options, async (cluster) => {
       const { scheduler, nodes, network } = cluster;
       const http = new HttpClient(scheduler, new SeededRandom(1));

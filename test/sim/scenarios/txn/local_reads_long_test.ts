@@ -2,8 +2,7 @@
 // and the cluster is old. `test/client/transact/local_reads_test.ts` has the rules of validation.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
-import { TRANSACT_ITEMS_MAX_RELEASED, TRANSACT_KEYS_MAX } from "../../../../src/client/limits.ts";
+import { TRANSACT_KEYS_MAX } from "../../../../src/client/limits.ts";
 import { decodeEnvelope, isBatchedEntry } from "../../../../src/store/mod.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
@@ -104,27 +103,3 @@ Deno.test("a list that is too long only in its stale form succeeds", () =>
     await writer.clear("k");
     assertEquals(await kv.transact((tx) => tx.list("k"), LOCAL), []);
   }));
-
-Deno.test("local reads work at the feature levels before range comparisons", () =>
-  withSdkCluster(
-    { ...SMALL, protocol: { oldest: 1, newest: Level.RangeComparisons - 1 } },
-    async ({ connect }) => {
-      const writer = await connect();
-      const [a, b] = findKeys(writer);
-      for (const writes of [false, true]) {
-        await writer.atomic().set(a, 1).set(b, 1).commit();
-        const kv = await connect();
-        await kv.cache("k", FROZEN);
-        await writer.set(b, 2);
-        const add = async (tx) => {
-          const sum = await tx.get(a) + await tx.get(b);
-          if (writes) tx.set(a, sum);
-          return sum;
-        };
-        assertEquals(await kv.transact(add, LOCAL), 3);
-      }
-      const keys = numbered(TRANSACT_ITEMS_MAX_RELEASED);
-      const readAll = (tx) => Promise.all(keys.map((key) => tx.get(key)));
-      assertEquals(await writer.transact(readAll, LOCAL), await writer.transact(readAll));
-    },
-  ));

@@ -2,11 +2,10 @@
 // chunks.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import type { Failure, ReadManyResponse } from "../../../../src/node/service.ts";
 import type { ManyReadQuery } from "../../../../src/store/mod.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
-import { withCluster, withIdleCluster } from "../checked_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const VALUES = 40;
@@ -56,30 +55,5 @@ Deno.test("several keys and ranges are read at one index through any node", asyn
       assertEquals(appliedIndex, responses[0].appliedIndex);
       assert(range.every((record, i) => record.value === responses[0].ranges[0][i].value));
     }
-  });
-});
-
-Deno.test("below the feature level, multi-get forwards key reads but rejects range reads", async () => {
-  await withCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const older = { oldest: 1, newest: Level.Levels };
-    for (const node of cluster.nodes) Object.assign(node.config, { protocol: older });
-    cluster.start();
-    await cluster.settle();
-    const [n0] = cluster.nodes;
-    await cluster.fetch(n0, "/key/a", { method: "PUT", body: "1" });
-    let rejections = 0;
-    for (const node of cluster.nodes) {
-      for (const keys of [["a"], ["none", "a"]]) {
-        const response = await read(cluster, node, { keys, ranges: [] });
-        assert(response.ok, JSON.stringify(response));
-        assertEquals(response.records.at(-1)?.value, "1");
-      }
-      const range = { start: "", end: undefined, limit: 1, reverse: false };
-      const response = await read(cluster, node, { keys: [], ranges: [range] });
-      if (response.ok) continue;
-      assertEquals(response.code, "feature-level");
-      rejections++;
-    }
-    assertEquals(rejections, 2, "both followers must reject the range read");
   });
 });

@@ -3,7 +3,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { Scope } from "../../../../src/auth/scope.ts";
 import { scopedService } from "../../../../src/auth/scoped_service.ts";
-import { Level } from "../../../../src/base/levels.ts";
 import {
   RESERVATION_LEASE_MS,
   RESERVATION_MS_MAX,
@@ -261,33 +260,23 @@ Deno.test("a token reserves only keys that it may write, within its share", () =
     assert((await reserve(two, ...large("y"))).ok);
   }));
 
-Deno.test("below their feature level, reservations succeed and reserve nothing", () =>
-  withServices({ protocol: { oldest: 1, newest: Level.Tiering } }, async ({ apis: [a, b] }) => {
-    const reservation = await reserve(a, exclusive("k"));
-    assertEquals(reservation.partitions, []);
-    assertEquals(await isBlocked(b, "k"), false);
-    assert((await write(a, "k", { reservation })).ok);
+Deno.test("a range deletion gets its turn among shared locks", () =>
+  withServices({}, async (rig) => {
+    const { apis, key, sleep, repeat, timed } = rig;
+    const setting = key("settings/", 1);
+    await write(apis[0], setting);
+    const load = repeat(24, async (loop) => {
+      await sleep(loop % 7);
+      const then = [{ kind: "get", key: setting }, add(key(`order/${loop}/`, 2))];
+      await apis[loop % 3].transact(txn(then), undefined, OPTIONS);
+    });
+    await sleep(50);
+    const options = { ...OPTIONS, timeoutMs: 600 };
+    const cleared = await timed(apis[0].clear(1, "settings/", "settings0", undefined, options));
+    await load.stop();
+    assertEquals(cleared.applied?.result.deletedCount, 1);
+    assert(cleared.ms < 100, `${cleared.ms} ms`);
   }));
-
-for (const newest of [Level.Tiering, Level.Reservations]) {
-  Deno.test(`at level ${newest}, a range deletion gets its turn among shared locks`, () =>
-    withServices({ protocol: { oldest: 1, newest } }, async (rig) => {
-      const { apis, key, sleep, repeat, timed } = rig;
-      const setting = key("settings/", 1);
-      await write(apis[0], setting);
-      const load = repeat(24, async (loop) => {
-        await sleep(loop % 7);
-        const then = [{ kind: "get", key: setting }, add(key(`order/${loop}/`, 2))];
-        await apis[loop % 3].transact(txn(then), undefined, OPTIONS);
-      });
-      await sleep(50);
-      const options = { ...OPTIONS, timeoutMs: 600 };
-      const cleared = await timed(apis[0].clear(1, "settings/", "settings0", undefined, options));
-      await load.stop();
-      assertEquals(cleared.applied?.result.deletedCount, 1);
-      assert(cleared.ms < 100, `${cleared.ms} ms`);
-    }));
-}
 
 for (const seed of [9, 12]) {
   Deno.test(`random holders and writers lose no update through a failover (seed ${seed})`, () =>

@@ -1,7 +1,6 @@
 // Tests that `kv.transact` finishes under contention, through its queue, snapshots and reservations.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { RESERVATION_LEASE_MS } from "../../../../src/base/limits.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
@@ -194,29 +193,6 @@ Deno.test("a reservation ends with its run, and lapses if its callback stalls", 
     await inThirdRun(async () => waitedMs ??= await write());
     assert(waitedMs > 500 && waitedMs < RESERVATION_LEASE_MS + 200, `${waitedMs} ms`);
   }));
-
-Deno.test("below the level of reservations, conflicting calls still commit", () =>
-  withSdkCluster(
-    { ...SHAPE, protocol: { oldest: 1, newest: Level.Reservations - 1 } },
-    async ({ connect, fetch }) => {
-      const { counts, fetch: counted } = counting(fetch);
-      const clients = [await connect({ fetch: counted }), await connect({ fetch: counted })];
-      await Promise.all(
-        range(12).flatMap((i) => [
-          clients[i % 2].transact((tx) => addOne(tx, "k")),
-          clients[i % 2].transact(async (tx) => [await tx.list("k"), await tx.getEntry("k")]),
-        ]),
-      );
-      assertEquals(
-        [(await clients[0].get("k")).value, counts],
-        ["12", {
-          pins: 0,
-          reservations: 0,
-        }],
-      );
-      assertEquals((await clients[0].txn({ reserve: [{ key: "k" }] })).reservation, undefined);
-    },
-  ));
 
 Deno.test("contradictory fields about snapshots and reservations are rejected", () =>
   withSdkCluster({ nodes: 1, partitions: 2 }, async ({ connect }) => {

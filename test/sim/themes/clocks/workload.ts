@@ -5,7 +5,6 @@
 // - Nothing ends late in an undisturbed cluster. Otherwise the clocks' errors bound the delay.
 
 import { EARLY_EXPIRY_MS_MAX } from "../../../../src/base/clock_error.ts";
-import { Feature } from "../../../../src/base/levels.ts";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
 import type { Store } from "../../../../src/store/mod.ts";
 import { TestClient } from "../../../redis/client.ts";
@@ -124,7 +123,6 @@ export class ClockWorkload {
     }
     this.#spawn(() => this.#checkStreamId());
     if (move.kind !== "sleep") return;
-    if (this.#listStores().some(({ level }) => level < Feature.wakeEntries)) return;
     this.#countedMs += Math.max(0, move.byMs - UNCOUNTED_SLEEP_MS_MAX - this.#skewMs);
     if (this.#moves.length === 1 && this.#countedMs > 0) this.#spawn(() => this.#writeOnWaking());
   }

@@ -1,6 +1,5 @@
 // Gathers the leaders of a simulated cluster before its workload starts.
 
-import { Level } from "../../../../src/base/levels.ts";
 import type { Scheduler } from "../../world/clock.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
@@ -15,7 +14,6 @@ export async function gatherLeaders(
 ): Promise<void> {
   const { process, name } = nodes[index];
   const { api, topology, nodeId } = process!.running!.node;
-  if (topology.map.level < Level.Reservations) return;
   let nextMs = 0;
   await scheduler.runUntil("the leaders have gathered", GATHER_MS_MAX, () => {
     const isSet = topology.map.leaderPlacement === "gathered";

@@ -1,7 +1,6 @@
 // The themes `contended-transactions` and `gathered-transactions`: bursts of conflicting
 // cross-partition transactions, with faults that are timed to hit each burst.
 
-import { Level } from "../../../../src/base/levels.ts";
 import type { Fault, Target } from "../../faults/faults.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
@@ -34,7 +33,6 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
     ],
     duplicateChance: random.pick([0, 0.2]),
   };
-  const oldLevel = random.pick([Level.Transactions, 15, 15, Level.BatchedTransactions - 1]);
   const options: SimOptions = {
     ...rest,
     nodes: 3,
@@ -53,15 +51,14 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
     snapshotLogBytes: random.pick([8, 48, 200]) * 1024,
     safetyMs: bursts * contention.burstIntervalMs,
     lostNode: -1,
-    ...random.chance(0.2) && { beginsOld: true, oldLevel },
+    ...random.chance(0.2) && { beginsOld: true },
   };
   const faults = Array.from({ length: bursts }, (_, burst) => {
     const atMs = burst * contention.burstIntervalMs;
     return Array.from({ length: random.int(4) }, () => drawBurstFault(random, options, atMs));
   }).flat();
   const lostAtMs = (bursts - 1 - random.int(2)) * contention.burstIntervalMs;
-  // Older levels abort all parts on `abandon`, which can leave half a commit.
-  const abandons = !options.beginsOld && options.partitions > 2 && random.chance(0.7);
+  const abandons = options.partitions > 2 && random.chance(0.7);
   if (!random.chance(0.6)) return { options, faults };
   return {
     options: abandons ? options : { ...options, safetyMs: lostAtMs + OUTAGE_MS + 300 },
@@ -75,7 +72,7 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
  */
 export function gatheredTransactions(random: SeededRandom, drawn: SimOptions): Plot {
   const plot = contendedTransactions(random, drawn);
-  const { beginsOld: _, oldLevel: __, ...options } = plot.options;
+  const { beginsOld: _, ...options } = plot.options;
   const leadersAt = random.int(options.nodes);
   const { kinds, burstIntervalMs } = options.contention!;
   const contention: ContentionOptions = {

@@ -304,12 +304,10 @@ export class ContendedWorkload {
     const responses = replies.filter((reply) => typeof reply !== "string");
     const bodies = responses.map(({ body }) => JSON.parse(body));
     const verdicts = bodies.map((body) => body.code ?? (body.succeeded ? "ok" : "conflict"));
-    const [verdict, ...others] = verdicts.filter((one) => !this.#isInconclusive(one));
+    const [verdict, ...others] = verdicts;
     assert(others.every((one) => one === verdict), `transaction ${id} returned ${verdicts}`);
     if (verdict === undefined) {
-      // A rejection of a retry reveals nothing about the earlier attempts.
-      const isUnknown = replies.includes("info") || isKeyed && verdicts.length > 0;
-      return this.#history.end(transaction, isUnknown ? "info" : "fail");
+      return this.#history.end(transaction, replies.includes("info") ? "info" : "fail");
     }
     if (verdict === "ok") {
       assert(
@@ -326,10 +324,6 @@ export class ContendedWorkload {
     }
     this.#history.end(transaction, "fail");
     await this.#confirmFailure(verdict, seen, counter, max);
-  }
-
-  #isInconclusive(code: string): boolean {
-    return code === "feature-level" && (this.#host.options.beginsOld ?? false);
   }
 
   /** Checks that a transaction failed on committed state, and not on a write that was aborted. */

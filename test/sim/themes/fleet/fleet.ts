@@ -10,6 +10,7 @@ import type { SimSchedule } from "../../schedule.ts";
 import { type SimHost, SimNode } from "../../world/sim_node.ts";
 import { Trace } from "../../world/trace.ts";
 import type { Place } from "./theme.ts";
+import { RELEASED_PROTOCOL } from "../../world/released_protocol.ts";
 
 const WRITE_INTERVAL_MS = 250;
 const SEGMENT_SIZE_BYTES = 128 * 1024;
@@ -84,13 +85,13 @@ export class Fleet {
 
   /** Starts the initial nodes, and the client. */
   boot(): void {
-    const { places, initialLevel } = this.#options.fleet!;
+    const { places, beginsOld } = this.#options.fleet!;
     const nodes = places.map((place) => this.#create(place, {}));
     const initial = nodes.map(({ config: { name, peer } }) => ({ name, peer }));
     for (const node of nodes) {
       node.reconfigure({
         initial,
-        ...initialLevel && { protocol: { oldest: 1, newest: initialLevel } },
+        ...beginsOld && { protocol: RELEASED_PROTOCOL },
       });
       this.#start(node);
     }

@@ -1,7 +1,6 @@
 // The theme `no-operator`: machines are lost, replaced and brought back as in an autoscaling group,
 // and nobody sends a command. After each step, the cluster must have healed (`../healing.ts`).
 
-import { Level } from "../../../../src/base/levels.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
 import type { Plot } from "../plot.ts";
@@ -50,8 +49,8 @@ export interface FleetOptions {
   /** The labels of the initial nodes. */
   readonly places: readonly Place[];
   readonly steps: readonly Step[];
-  /** Highest feature level of the initial nodes, if their successors are newer. */
-  readonly initialLevel?: number;
+  /** Whether the initial nodes support only the serving floor, unlike their successors. */
+  readonly beginsOld?: boolean;
 }
 
 const INHERITANCES: readonly Inheritance[] = ["new", "new", "new", "predecessor", "earlier"];
@@ -93,7 +92,7 @@ export function noOperator(random: SeededRandom, drawn: SimOptions): Plot {
   const fleet: FleetOptions = {
     places: Array.from({ length: nodes }, drawPlace),
     steps: Array.from({ length: 4 + random.int(3) }, (_, index) => drawStep(index)),
-    ...random.chance(0.2) && { initialLevel: Level.OneCluster },
+    ...random.chance(0.2) && { beginsOld: true },
   };
   const options: SimOptions = {
     ...drawn,

@@ -160,7 +160,6 @@ class Play {
     if (this.#schedule.options.general!.sites) await this.#awaitNearLeaders();
     else await new CostProbe(checks, random.stream("fresh costs")).checkRequests();
     excuses.clear();
-    if (this.#schedule.options.beginsOld) excuses.note("an upgrade");
   }
 
   /** Requires that gathered leaders leave the nodes that are far from a majority. */

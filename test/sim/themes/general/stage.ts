@@ -37,6 +37,7 @@ import { Trace } from "../../world/trace.ts";
 import { findLostReply } from "../../workloads/known_outcomes.ts";
 import type { BurstHost } from "../../workloads/burst.ts";
 import { placeHosts } from "./sites.ts";
+import { RELEASED_PROTOCOL } from "../../world/released_protocol.ts";
 
 /** Time after which a supervisor restarts a process that has exited. */
 const RESTART_MS = 100;
@@ -71,7 +72,7 @@ export class Stage implements BurstHost {
   constructor({ seed, options, faults }: SimSchedule, record: boolean) {
     const { scheduler, nodes, invariants } = this;
     const random = this.random = new SeededRandom(seed);
-    this.#featureLevel = options.oldLevel ?? NEWEST_LEVEL;
+    this.#featureLevel = options.beginsOld ? RELEASED_PROTOCOL.newest : NEWEST_LEVEL;
     const trace = this.trace = new Trace(record);
     const recorder = this.recorder = record ? new Recorder(scheduler) : undefined;
     const { networkDelayMsMean: delayMsMean, splitChance, mergesWrites, syncDelayMsMean } = options;
@@ -183,7 +184,7 @@ export class Stage implements BurstHost {
 }
 
 function configure(options: SimOptions, index: number): NodeConfig {
-  const { nodes, spares, general, logWindowBytes, oldLevel } = options;
+  const { nodes, spares, general, logWindowBytes, beginsOld } = options;
   const { zone, hasRedis } = general!.machines[index];
   const all = Array.from({ length: nodes }, (_, i) => ({ name: `n${i}`, peer: `n${i}:1` }));
   const [name, isFounder] = [`n${index}`, index < nodes - spares];
@@ -196,7 +197,7 @@ function configure(options: SimOptions, index: number): NodeConfig {
       { redis: { plain: `${name}:90`, strict: `${name}:91`, advertise: `${name}:91` } },
     initial: isFounder ? all.slice(0, nodes - spares) : [],
     join: isFounder && !general!.sharesFlags ? [] : seeds,
-    ...isFounder && oldLevel && { protocol: { oldest: 1, newest: oldLevel } },
+    ...isFounder && beginsOld && { protocol: RELEASED_PROTOCOL },
     partitions: options.partitions,
     replication: options.replication ?? 3,
     spreadsLeaders: !options.gathersLeaders,

@@ -1,7 +1,6 @@
 // The theme `general`: swarm testing without a plot. A seed draws its topology, its workloads, its
 // limits and disks, and its faults (`events.ts`), each from a random stream of its own.
 
-import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { drawClockMoves } from "../clocks/moves.ts";
 import {
   drawGeneralLimits,
@@ -155,8 +154,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
     syncDelayMsMean: disks.pick([0.1, 1, 5, 15]),
     snapshotLogBytes: limits.pick([16, 256, 256]) * 1024,
     ...logWindowBytes && { logWindowBytes },
-    ...random.stream("upgrade").chance(UPGRADE_CHANCE) &&
-      { beginsOld: true, oldLevel: NEWEST_LEVEL - 1 },
+    ...random.stream("upgrade").chance(UPGRADE_CHANCE) && { beginsOld: true },
     tokens: false,
     lostNode: -1,
     limits: {

@@ -1,11 +1,8 @@
 // Tests that a key joins only the lease that its client means (invariant: own-lease).
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
-
-const OLD = { protocol: { oldest: 1, newest: Level.OneCluster } };
 
 /** Runs `body` with two leases that have the same ID, in partitions 1 and 2. */
 function withTwins(options, body) {
@@ -30,28 +27,26 @@ function withTwins(options, body) {
   });
 }
 
-for (const [when, options] of [["", {}], [" on older nodes", OLD]]) {
-  Deno.test(`every SDK write attaches a key of another partition to its own lease${when}`, () =>
-    withTwins(options, async ({ kv, key, mine: lease, other }) => {
-      const writes = [
-        (stray) => kv.batch([{ op: "put", key: stray, value: "2", lease }]),
-        (stray) => kv.set(stray, "2", { lease }),
-        (stray) => kv.set(stray, "1").then(() => kv.touch(stray, null, { lease })),
-        (stray) => kv.increment(stray, 1, { lease }),
-        (stray) => kv.atomic().set(stray, "2", { lease }).commit(),
-        (stray) => kv.transact((tx) => tx.set(stray, "2", { lease })),
-      ];
-      await Promise.all(writes.map((write, i) => write(key(`stray${i}-`, 2))));
-      // A copy, as another process would have it, cannot extend the lease.
-      const copied = () => kv.set(key("copied", 2), "2", { lease: structuredClone(lease) });
-      const { code, outcome } = await assertRejects(copied, PontoonError, `{${key("lease", 1)}}`);
-      assertEquals([code, outcome], ["cross-partition", "none"]);
-      await other.release();
-      assertEquals(await kv.count({}), writes.length);
-      await lease.release();
-      assertEquals(await kv.count({}), 0);
-    }));
-}
+Deno.test("every SDK write attaches a key of another partition to its own lease", () =>
+  withTwins({}, async ({ kv, key, mine: lease, other }) => {
+    const writes = [
+      (stray) => kv.batch([{ op: "put", key: stray, value: "2", lease }]),
+      (stray) => kv.set(stray, "2", { lease }),
+      (stray) => kv.set(stray, "1").then(() => kv.touch(stray, null, { lease })),
+      (stray) => kv.increment(stray, 1, { lease }),
+      (stray) => kv.atomic().set(stray, "2", { lease }).commit(),
+      (stray) => kv.transact((tx) => tx.set(stray, "2", { lease })),
+    ];
+    await Promise.all(writes.map((write, i) => write(key(`stray${i}-`, 2))));
+    // A copy, as another process would have it, cannot extend the lease.
+    const copied = () => kv.set(key("copied", 2), "2", { lease: structuredClone(lease) });
+    const { code, outcome } = await assertRejects(copied, PontoonError, `{${key("lease", 1)}}`);
+    assertEquals([code, outcome], ["cross-partition", "none"]);
+    await other.release();
+    assertEquals(await kv.count({}), writes.length);
+    await lease.release();
+    assertEquals(await kv.count({}), 0);
+  }));
 
 Deno.test("a node rejects a key outside the partition of its leaseKey", () =>
   withTwins({}, async ({ key, post, mine }) => {

@@ -1,7 +1,6 @@
 // Tests the SDK's queue on a simulated cluster: delays, extensions and outages.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
@@ -80,20 +79,6 @@ test("a receiver reads no more beside 1,000 delayed messages than beside 100", a
   }
   assert(sizesBytes[1] < 1.1 * sizesBytes[0], `${sizesBytes}`);
 });
-
-test("a delay that cannot be honoured is an error", async ({ connect }) => {
-  const kv = await connect();
-  const queue = kv.queue("mail");
-  for (const delay of [NaN, Infinity, "5000"]) {
-    await assertRejects(() => queue.send(1, { delay }), RangeError);
-  }
-  await assertRejects(() => queue.send(1, { delay: 1, delayMs: 2 }), TypeError);
-  await assertRejects(() => queue.send(1, { dealyMs: 2, strict: true }), TypeError);
-  await assertRejects(() => queue.send(1, { delay: 1 }), PontoonError, "level 26");
-  const enqueue = (tx) => (tx.set("order", 1), tx.enqueue(queue, 1, { delay: 1 }));
-  await assertRejects(() => kv.transact(enqueue), PontoonError, "level 26");
-  assertEquals(await kv.count({}), 0);
-}, { protocol: { oldest: 1, newest: Level.OneCluster } });
 
 test("a claim can be extended and settled at the same time", async ({ connect }) => {
   const queue = (await connect()).queue("mail", { visibilityMs: 500 });

@@ -2,7 +2,6 @@
 // (invariants: only-waiters-are-removed, holder-ends-first).
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { repeat, type SdkCluster, sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
 import { Gateway, GATEWAY_URL } from "./gateway.ts";
@@ -56,9 +55,6 @@ async function countHolders({ gateway, connect, connectBehind }, interrupt) {
 }
 
 for (const how of [502, "reset", "repeat"] as const) {
-  const interrupt = ({ leader }) => (exchange) =>
-    how === "repeat" ? exchange.repeat(leader.name, 500) : exchange.cut(how, 500);
-
   test(`a node that notices a gateway's ${how} late does not remove the holder`, async (scene) => {
     // The node misses the release, and then finds the disconnect first.
     const { incarnation } = scene.follower.process;
@@ -70,18 +66,6 @@ for (const how of [502, "reset", "repeat"] as const) {
     });
     assertEquals(holders, 1);
   });
-
-  test(
-    `a gateway's ${how} gives no second holder on nodes that remove any entry`,
-    async (scene) => {
-      scene.gateway.onDisconnect = ({ body }) => {
-        const [, token] = /token\W+(\d+).*leave\W+true/.exec(body) ?? [];
-        if (token !== undefined) scene.post("/lock/release", { name: "job", token: Number(token) });
-      };
-      assertEquals(await countHolders(scene, interrupt(scene)), 1);
-    },
-    { protocol: { oldest: 1, newest: Level.OneCluster } },
-  );
 }
 
 const FAILOVERS = {

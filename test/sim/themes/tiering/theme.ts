@@ -1,7 +1,6 @@
 // The theme `tiering`: the main workload and an archive of old keys, on nodes whose memory holds
 // almost none of the data.
 
-import { Level } from "../../../../src/base/levels.ts";
 import { DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { drawFault, drawLosingFault, drawOperatorFault, type Fault } from "../../faults/faults.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -95,7 +94,7 @@ function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
     lostNode: -1,
     ...random.chance(0.4) && { logWindowBytes: 2048, segmentSizeBytes: 64 * 1024 },
     ...random.chance(0.2) && { compressionThresholdBytes: 64 },
-    ...random.chance(0.08) && { beginsOld: true, oldLevel: Level.Tiering - 1 },
+    ...random.chance(0.08) && { beginsOld: true },
   };
 }
 

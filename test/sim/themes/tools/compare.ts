@@ -1,6 +1,5 @@
 // The oracle of all routes: the target must hold a state that the source has had.
 
-import { Level } from "../../../../src/base/levels.ts";
 import { Violation } from "../../checks/invariants.ts";
 import { isWaiterKey } from "../../../../src/base/lock_keys.ts";
 import { countWaiver } from "../../checks/tally.ts";
@@ -63,7 +62,7 @@ function isCopy(
   slackMs: number,
   scene: Scene,
 ): boolean {
-  const { source, sourceLevel, shell } = scene;
+  const { source, shell } = scene;
   const { fromMs, toMs, expiry, missesRenewals, isSameType = Object.is } = expectation;
   if (original === undefined) return !isLive(copy);
   // An interrupted restore may have been repeated with `--merge`, which leaves out locks.
@@ -86,9 +85,6 @@ function isCopy(
   const mayBeUnmarked = isRestarted &&
     source.ledger.items().get(key)?.revision !== original.revision;
   const isFromChanges = missesRenewals && isLeased(key) || mayBeUnmarked;
-  // At older levels, a change has no expiry once its key has left the lease.
-  const mayLackExpiry = isFromChanges && sourceLevel < Level.Tiering;
-  if (mayLackExpiry && isSame && copy.expiresAtMs === undefined) return true;
   const earlyMs = isFromChanges ? Infinity : slackMs;
   if (!isLive(copy) && expiresAtMs - earlyMs <= toMs) return true;
   // A collection may expire before it is complete.

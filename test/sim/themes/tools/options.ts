@@ -1,6 +1,5 @@
 // The theme `tools`: draws the route of a migration, its two clusters, and their faults.
 
-import { Level } from "../../../../src/base/levels.ts";
 import { drawFault, type Fault, type REPEATED_KINDS } from "../../faults/faults.ts";
 import { drawEvictionLimits, drawToolLimits, type LimitOverrides } from "../../limits/ranges.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -140,7 +139,6 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
   if (hasLaggard && "BACKUP_FOLLOWER_PAUSES_MAX" in limits) {
     faults.unshift(...drawLaggard(random.stream("laggard"), 4 * safetyMs));
   }
-  const oldLevel = random.pick([Level.Leases, Level.LargeCollections, Level.MultiPartitionScans]);
   const options: SimOptions = {
     ...drawn,
     ...source,
@@ -149,15 +147,14 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     safetyMs,
     networkDelayMsMean: Math.min(5, drawn.networkDelayMsMean),
     syncDelayMsMean: Math.min(5, drawn.syncDelayMsMean),
-    // The source stays at its old level, so it gets no upgrade.
     beginsOld: false,
-    ...random.chance(0.15) && { oldLevel },
+    ...random.chance(0.15) && { isSourceOld: true },
     ...random.chance(0.3) && { compressionThresholdBytes: 32 },
     limits,
     tools,
   };
   const caches = random.stream("caches");
-  if (options.oldLevel === undefined && caches.chance(CACHES_CHANCE)) {
+  if (caches.chance(CACHES_CHANCE)) {
     const memoryMaxBytes = { source: 1024 * KiB, target: caches.pick([640, 1024]) * KiB };
     const { compressionThresholdBytes: _, ...plain } = options;
     const { CACHE_RULES_MAX: _rules, ...limits } = drawEvictionLimits(caches);
@@ -175,10 +172,9 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     stallChance: 0,
     lostOutcomeChance: 0,
   };
-  const { oldLevel: _, ...newest } = options;
   const nodes = random.pick([1, 1, 3]);
   return withTiering(random.stream("damage"), {
-    options: { ...newest, nodes, limits: {}, tools: { ...tools, ...calm, route: "damage" } },
+    options: { ...options, nodes, limits: {}, tools: { ...tools, ...calm, route: "damage" } },
     faults: [],
   });
 }

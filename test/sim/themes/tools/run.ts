@@ -3,7 +3,6 @@
 // 2. Run the commands of a route (`routes/`) as an operator would, while clients write to the
 //    source and faults strike. The route checks what each command has done.
 
-import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { load } from "../../../../src/cli/lazy_modules.ts";
 import { connect } from "../../../../src/client/mod.ts";
 import { Scheduler } from "../../world/clock.ts";
@@ -32,6 +31,7 @@ import { backUpToBucket } from "./routes/repository.ts";
 import type { Scene } from "./scene.ts";
 import { Shell } from "./shell.ts";
 import { sleep, Workload } from "./workload.ts";
+import { RELEASED_PROTOCOL } from "../../world/released_protocol.ts";
 
 const ROUTES: Readonly<Record<RouteName, (scene: Scene) => Promise<void>>> = {
   backup: backUpAndRestore,
@@ -106,8 +106,7 @@ class ToolsRun {
     this.#machine = new Machine({ scheduler, network, nodes, random: random.stream("machine") });
     this.globals = this.#machine.globals();
     this.#nemesis = new Nemesis(scheduler, random.stream("nemesis"), schedule, this);
-    const { oldLevel: newest } = options;
-    const protocol = newest === undefined ? undefined : { oldest: 1, newest };
+    const protocol = options.isSourceOld ? RELEASED_PROTOCOL : undefined;
     this.source = this.#addCluster({ ...options, prefix: "n" }, protocol && { protocol });
     this.target = this.#addTarget();
     scheduler.afterEvent = () => {
@@ -188,8 +187,7 @@ class ToolsRun {
   }
 
   async #operate(operator: Process): Promise<void> {
-    const { limits = {}, oldLevel = NEWEST_LEVEL, tokens: hasTokens = false } =
-      this.#schedule.options;
+    const { limits = {}, tokens: hasTokens = false } = this.#schedule.options;
     const { route, writeShare: share, interruptChance, evictionMs = 0 } = this.#tools;
     const [machine, nemesis, { source, trace }] = [this.#machine, this.#nemesis, this];
     const random = this.#random.stream("operator");
@@ -197,7 +195,7 @@ class ToolsRun {
     // The partitions reach their feature level shortly after they get a leader.
     await sleep(500);
     const kv = await connect(source.urls.split(","), { timeoutMs: 2500, attemptTimeoutMs: 600 });
-    if (oldLevel === NEWEST_LEVEL && random.chance(0.3)) {
+    if (random.chance(0.3)) {
       await kv.admin.raiseRevisions(RAISED_REVISION);
     }
     const workload = new Workload({
@@ -236,7 +234,6 @@ class ToolsRun {
       workload,
       random,
       limits,
-      sourceLevel: oldLevel,
       hasTokens,
       evictionMs,
       replaceTarget: async () => {

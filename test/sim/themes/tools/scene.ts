@@ -22,7 +22,6 @@ export interface Scene {
   readonly workload: Workload;
   readonly random: SeededRandom;
   readonly limits: LimitOverrides;
-  readonly sourceLevel: number;
   readonly hasTokens: boolean;
   readonly evictionMs: number;
   /** Replaces the target with a new, empty cluster at the same addresses. */

@@ -19,8 +19,9 @@ import { SDK_POOLS } from "./rounds/sdk_arguments.ts";
 const SENT_BY_THE_CLIENT = ["keys", "scan", "eval_ro", "evalsha_ro", "pfadd", "pfcount", "pfmerge"];
 
 /** Returns whether the rounds of `redis/newer_rounds.ts` or the geospatial transcripts send it. */
-function isNewer({ name, level }) {
-  return level !== undefined || name.startsWith("function|");
+function isNewer({ name, group }) {
+  const names = ["msetex", "delex", "hgetdel", "dump", "restore", "fcall", "fcall_ro"];
+  return names.includes(name) || group === "geo" || name.startsWith("function|");
 }
 
 /** Returns the TypeScript files at or below `paths`, which are relative to this folder. */

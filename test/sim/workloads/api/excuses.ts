@@ -37,7 +37,6 @@ const hasTimedOut = (message: string) => TIMED_OUT.test(message);
 /** The errors that each kind of disturbance explains. */
 const EXPLAINS = {
   "an admin operation": (message: string) => TRANSIENT.test(message),
-  "an upgrade": (message: string) => /feature.level/.test(message),
   "an overloaded partition": isBusy,
   // A node that is short of memory drops its histories, and the SDK retries until its deadline.
   "a full memory": (message: string) => TRANSIENT.test(message) && !/^MISCONF /.test(message),

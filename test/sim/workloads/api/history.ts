@@ -161,13 +161,6 @@ export class History {
 
   #toOperation(entry: Entry, entries: readonly Entry[], clock: ClockBounds): ApiOperation {
     const { request, call, outcome } = entry;
-    if (request.kind === "clear") {
-      request.maySpare = request.isLenient &&
-        entries.some((other) =>
-          other !== entry && overlap(entry, other) && mayWrite(other.request) &&
-          this.listKeys(other.request).includes(request.key)
-        );
-    }
     const id = entries.indexOf(entry) + 1;
     const after = entry.follows.filter(hasReply).map((earlier) => entries.indexOf(earlier) + 1);
     const isAwaited = entries.some(({ follows }) => follows.includes(entry));

@@ -1,6 +1,6 @@
 // Tests that the model rejects wrong histories and accepts the documented exceptions.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert } from "@std/assert";
 import { History, type Outcome } from "./history.ts";
 import type { Request } from "./model/specification.ts";
 
@@ -40,17 +40,12 @@ Deno.test("a key expires neither early nor late, and does not reappear", () => {
   assert(!isLegal(set, redis(1500, "GET k", null), redis(1501, "GET k", "v")));
 });
 
-Deno.test("WATCH may miss a set and delete only where the feature level allows it", () => {
-  for (const mayMissTransients of [false, true]) {
-    const watch: Step = [
-      0,
-      { kind: "watch", watcher: "w", key: "k", mayMissTransients },
-      { reply: "OK" },
-    ];
-    const [set, exec] = [redis(1, "SET k v", "OK"), redis(3, "GET other", null, "w")];
-    assertEquals(isLegal(watch, set, redis(2, "DEL k", 1), exec), mayMissTransients);
-    assert(!isLegal(watch, set, exec));
-  }
+Deno.test("WATCH notices that an absent key was set and deleted again", () => {
+  const watch: Step = [0, { kind: "watch", watcher: "w", key: "k" }, { reply: "OK" }];
+  const [set, exec] = [redis(1, "SET k v", "OK"), redis(3, "GET other", null, "w")];
+  assert(isLegal(watch, exec));
+  assert(!isLegal(watch, set, redis(2, "DEL k", 1), exec));
+  assert(!isLegal(watch, set, exec));
 });
 
 Deno.test("a comparison with an observed revision holds until the key is written", () => {

@@ -107,7 +107,7 @@ export class HttpUser {
     if (style === "http-txn") {
       const request: TxnRequest = {
         kind: "txn",
-        document: group.txns.txn(this.env.featureLevel()),
+        document: group.txns.txn(),
       };
       const http = {
         method: "POST",

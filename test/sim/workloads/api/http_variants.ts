@@ -2,7 +2,6 @@
 // headers, bounded staleness, streamed scans, large bodies and malformed requests. Each form is
 // recorded as the transaction that it equals.
 
-import { Level } from "../../../../src/base/levels.ts";
 import { zstdDecompressSync } from "node:zlib";
 import { assert, assertEquals } from "@std/assert";
 import { latin1FromBytes } from "../../../../src/base/bytes.ts";
@@ -177,7 +176,7 @@ const conditionalWrite: Variant = (user, group) => {
 };
 
 const largeTxn: Variant = (user, group) => {
-  const request: TxnRequest = { kind: "txn", document: group.txns.txn(user.env.featureLevel()) };
+  const request: TxnRequest = { kind: "txn", document: group.txns.txn() };
   const body = JSON.stringify(request.document, null, "\t") + PADDING;
   const http = { method: "POST", path: "/txn", headers: JSON_BODY, body };
   return user.call(
@@ -198,7 +197,6 @@ const clear: Variant = async (user, group) => {
     keys.map((key) => ({
       kind: "clear",
       key,
-      isLenient: user.env.featureLevel() < Level.Progress,
     })),
     { method: "DELETE", path: `/keys?${range}` },
     (status) => status === 200 ? keys.map(() => ({ reply: "OK" })) : undefined,

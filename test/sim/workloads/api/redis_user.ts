@@ -1,7 +1,6 @@
 // A Redis client that records its requests in the history of a group.
 
 import { assertEquals } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { COMMAND_TABLE } from "../../../../src/redis/commands/table.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { countWaiver } from "../../checks/tally.ts";
@@ -9,7 +8,7 @@ import { type Environment, type NamedNode, withRequest } from "./environment.ts"
 import type { Entry, Outcome } from "./history.ts";
 import type { KeyGroup } from "./key_group.ts";
 import { toPairs } from "./model/command.ts";
-import { ANY_ERROR, type Reply, UNOBSERVED, type Words } from "./model/database.ts";
+import { type Reply, UNOBSERVED, type Words } from "./model/database.ts";
 import { normalizeReply } from "./model/redis.ts";
 import type { STYLES } from "./options.ts";
 import { classifyFailure } from "./redis/failures.ts";
@@ -44,8 +43,6 @@ interface Watch {
 export class RedisUser {
   #client: TestClient | undefined;
   #watchCount = 0;
-  /** Feature level when the last requests were sent. */
-  #sentAtLevel = 0;
   readonly env: Environment;
   #node: NamedNode | undefined;
   /** Time of the connection's last reply. */
@@ -88,7 +85,6 @@ export class RedisUser {
     this.#sentMs = this.#repliedMs;
     if (client === undefined) return lost;
     const sentMs = Date.now();
-    this.#sentAtLevel = this.env.featureLevel();
     const show = (all: unknown) =>
       JSON.stringify(all, (_, one) => one instanceof Error ? `!${one.message}` : one);
     this.env.note(
@@ -134,7 +130,7 @@ export class RedisUser {
 
   /** Reconnects to a random node, as a client behind a load balancer does. */
   async #changeNode({ habits }: KeyGroup): Promise<void> {
-    if (!habits.includes("balancer") || this.env.featureLevel() < Level.OneCluster) return;
+    if (!habits.includes("balancer")) return;
     if (this.env.random.chance(0.5)) await this.#moveTo(this.env.random.pick(this.env.nodes));
   }
 
@@ -153,10 +149,7 @@ export class RedisUser {
   }
 
   #normalize(words: Words, reply: unknown): Reply {
-    // Below this level, an increment chooses its error by reading the key again.
-    const isGuessed = reply instanceof Error && this.#sentAtLevel < Level.Tiering &&
-      /^(INCR|DECR)(BY)?$/.test(words[0]);
-    return isGuessed ? ANY_ERROR : normalizeReply(words, reply);
+    return normalizeReply(words, reply);
   }
 
   /** Returns the outcome of commands that executed atomically. */
@@ -181,9 +174,7 @@ export class RedisUser {
   #begin(group: KeyGroup, style: string, commands: readonly Words[]) {
     const { history, isTagged } = group;
     const isSplit = style === "blocking" && !isTagged;
-    // An older node divides these commands.
-    const areWhole = this.env.keepsCommandsWhole && this.env.featureLevel() >= Level.Unattended;
-    const isWhole = isTagged || areWhole;
+    const isWhole = isTagged || this.env.keepsCommandsWhole;
     const entries = commands.map((words) =>
       (!isWhole && splitByKey(words) || [words]).map((part) =>
         history.begin(this.name, style, { kind: "redis", commands: [part], isSplit })
@@ -270,15 +261,13 @@ export class RedisUser {
   }
 
   async #watch(group: KeyGroup): Promise<void> {
-    const { history, isTagged, habits } = group;
+    const { history, habits } = group;
     const { random, sleep } = this.env;
     const watcher = `${this.name}w${++this.#watchCount}`;
-    const level = isTagged ? Level.Absences : Level.BindingVotes;
     const watched: string[] = [];
     const entries: Entry[] = [];
     for (let left = habits.includes("rewatch") ? 2 : 1; left > 0; left--) {
       const keys = [...new Set([group.key(), group.key()])];
-      const mayMissTransients = this.env.featureLevel() < level;
       // Watching a key again changes nothing.
       const added = keys.filter((key) => !watched.includes(key)).map((key) => {
         watched.push(key);
@@ -286,7 +275,6 @@ export class RedisUser {
           kind: "watch",
           watcher,
           key,
-          mayMissTransients,
         });
       });
       entries.push(...added);
@@ -305,8 +293,8 @@ export class RedisUser {
 
   async #eval(group: KeyGroup): Promise<void> {
     const { history, redis, keys } = group;
-    const { random, featureLevel } = this.env;
-    const lists = group.habits.includes("list-in-script") && featureLevel() >= Level.OneCluster;
+    const { random } = this.env;
+    const lists = group.habits.includes("list-in-script");
     const source = lists ? LISTING_SCRIPT : SCRIPT;
     const commands = [...lists ? [["EXISTS", group.key()]] : [], ...redis.commands()];
     const declared = random.pick([keys, keys, lists ? [group.key()] : keys, []]);

@@ -1,7 +1,6 @@
 // Programs that use the SDK's coordination features, each with the checks of its guarantees.
 // Several clients run the steps of one scenario concurrently. A step may throw a `PontoonError`.
 
-import { Feature, Level } from "../../../../src/base/levels.ts";
 import type { Kv, Lease } from "../../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
@@ -87,7 +86,7 @@ function lease(env: Environment): Scenario {
   let count = 0;
   return {
     async step(kv) {
-      const isTagged = env.featureLevel() < Feature.anyKeys || env.random.chance(0.3);
+      const isTagged = env.random.chance(0.3);
       const prefix = `lease/${isTagged ? "{lease}" : ""}${++count}/`;
       if (env.random.chance(0.4)) return await checkLeaseDeadline(env, kv, prefix);
       await using lease = await kv.lease("{lease}", { ttlMs: LEASE_TTL_MS });
@@ -145,7 +144,7 @@ function queue(env: Environment): Scenario {
     async step(kv) {
       if (env.random.chance(0.5)) {
         return await sent.record((number) => {
-          const isDelayed = number % 3 === 2 && env.featureLevel() >= Level.Unattended;
+          const isDelayed = number % 3 === 2;
           if (isDelayed) claimedUntilMs.set(`${number}/0`, Date.now() + VISIBILITY_MS);
           return open(kv).send(number, { delayMs: isDelayed ? VISIBILITY_MS : 0 });
         });

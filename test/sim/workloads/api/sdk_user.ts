@@ -1,6 +1,5 @@
 // A program that uses the real SDK. It records each call as the transactions that the call equals.
 
-import { Level } from "../../../../src/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import { type Kv, type KvCache, PontoonError } from "../../../../src/client/mod.ts";
@@ -195,7 +194,7 @@ export class SdkUser {
   }
 
   async #txn(group: KeyGroup): Promise<void> {
-    const request: TxnRequest = { kind: "txn", document: group.txns.txn(this.env.featureLevel()) };
+    const request: TxnRequest = { kind: "txn", document: group.txns.txn() };
     const entries = await this.#call(group, "txn", [request], async (kv, options) => {
       return [toTxnOutcome(group, request, await kv.txn(request.document, options))];
     });
@@ -385,8 +384,7 @@ export class SdkUser {
 
   async #clear(group: KeyGroup): Promise<void> {
     const { keys, prefix } = group;
-    const isLenient = this.env.featureLevel() < Level.Progress;
-    const requests = keys.map((key) => ({ kind: "clear", key, isLenient }) as const);
+    const requests = keys.map((key) => ({ kind: "clear", key }) as const);
     const entries = await this.#call(group, "clear", requests, async (kv, options) => {
       await kv.clear({ prefix, end: `${keys.at(-1)}~` }, options);
       return keys.map(() => ({ reply: "OK" }));

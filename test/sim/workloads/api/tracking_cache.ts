@@ -3,7 +3,6 @@
 // Once the writes have stopped, no stale value may remain in its cache.
 
 import { assert } from "@std/assert";
-import { Level } from "../../../../src/base/levels.ts";
 import { Push } from "../../../../src/redis_data/resp/reply_parser.ts";
 import type { Environment, NamedNode } from "./environment.ts";
 import type { KeyGroup } from "./key_group.ts";
@@ -58,9 +57,9 @@ export class TrackingCache {
     try {
       const session = this.#session ??= await this.#connect();
       this.#reading = caches ? key : undefined;
-      const { group, env: { random, featureLevel } } = this;
+      const { group, env: { random } } = this;
       const name = group.hasOnlyStrings ? "GET" : "EXISTS";
-      const runsScript = featureLevel() >= Level.OneCluster && random.chance(0.3);
+      const runsScript = random.chance(0.3);
       return await session.call(
         runsScript ? ["EVAL_RO", SCRIPT, "1", key, name, random.pick(group.keys)] : [name, key],
       );

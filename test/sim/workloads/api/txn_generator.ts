@@ -1,6 +1,5 @@
 // Generates transactions with every operation and comparison of `POST /txn`.
 
-import { Feature, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import type { Compare, TxnDocument, TxnOperation } from "../../../../src/client/txn.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { KeyGroup } from "./key_group.ts";
@@ -18,12 +17,10 @@ export class TxnGenerator {
     this.#usesLeases = random.chance(0.3);
   }
 
-  /** Returns a transaction that a cluster at this feature level accepts. */
-  txn(level = NEWEST_LEVEL): TxnDocument {
+  txn(): TxnDocument {
     const random = this.#random;
-    const allowsAnyKeys = this.#group.isTagged || level >= Feature.anyKeys;
-    const operation = () => this.#operation(allowsAnyKeys);
-    if (allowsAnyKeys && this.#usesLeases && random.chance(0.6)) {
+    const operation = () => this.#operation();
+    if (this.#usesLeases && random.chance(0.6)) {
       return { then: this.#leaseOperations() };
     }
     const some = <T>(max: number, make: () => T) =>
@@ -73,7 +70,7 @@ export class TxnGenerator {
     return [{ start, end, others: false }, ...named];
   }
 
-  #operation(allowsRanges: boolean): TxnOperation {
+  #operation(): TxnOperation {
     const [group, random] = [this.#group, this.#random];
     const [key, value, ttl] = [group.key(), group.value(), group.ttlMs() / 1000];
     const oneOf = <const T extends object>(...choices: T[]) =>
@@ -108,7 +105,7 @@ export class TxnGenerator {
     if (group.isTagged) choices.push({ op: "move", key, from });
     // The longer range includes the leased keys.
     const [start, end] = [key, random.pick([from, group.counterKey])].sort();
-    if (allowsRanges) choices.push({ op: "deleteRange", start, end });
+    choices.push({ op: "deleteRange", start, end });
     if (group.hasOnlyStrings) {
       const bounds = oneOf(
         { min: 0, initial: 1 },
@@ -135,8 +132,8 @@ export class TxnGenerator {
     const lease = random.pick(group.leases.slice(-2));
     return random.pick<TxnOperation[]>([
       [{ ...put, lease }],
-      [{ ...put, lease, ...!group.isTagged && { leaseKey: key } }, this.#operation(true)],
-      [this.#operation(true), random.pick([put, { ...put, lease }])],
+      [{ ...put, lease, ...!group.isTagged && { leaseKey: key } }, this.#operation()],
+      [this.#operation(), random.pick([put, { ...put, lease }])],
       [put],
       [{ op: "renew", key, lease }],
       [{ op: "drop", key, lease }],

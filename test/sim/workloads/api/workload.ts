@@ -171,10 +171,7 @@ export class ApiWorkload {
         timeoutMs: TIMEOUT_MS,
         attemptTimeoutMs: 600,
       },
-      // Older feature levels trust the wall clock of the leader.
-      hasClockFaults: host.options.beginsOld === true
-        ? hasDrift || hasWallJump
-        : hasDrift && countWrongClocks(host.faults) > 1,
+      hasClockFaults: hasDrift && countWrongClocks(host.faults) > 1,
       hasDrift,
       keepsCommandsWhole: !Object.keys(host.options.limits ?? {})
         .some((name) => /^(TXN|READ|VALUE_SCOPE|REDIS_(CONFLICTS|BACKLOG|LONG))_/.test(name)),

@@ -1,6 +1,5 @@
 // Route: `kv backup`, `kv verify`, and `kv restore` to a random restore point.
 
-import { Level } from "../../../../../src/base/levels.ts";
 import { checkCopy, checkRevisions, type Expectation } from "../compare.ts";
 import type { Items } from "../ledger.ts";
 import { splitsRevisions } from "../options.ts";
@@ -96,17 +95,16 @@ async function takeBackup(scene: Scene): Promise<Backup> {
   if (isComplete(last)) flush();
   const mayMissCuts = last.isDisturbed || "BACKUP_FOLLOWER_PAUSES_MAX" in scene.limits;
   const isCurrent = isFinished && last.code === 0 && mode !== "no-changes";
-  const hasCuts = scene.sourceLevel >= Level.ConsistentCuts;
   return {
     startMs,
     endMs: last.endMs,
-    completeMs: !isCurrent || !hasCuts
+    completeMs: !isCurrent
       ? startMs
       : last.isInterrupted
       ? last.startMs
       : Math.max(last.startMs + (mode === "timed" ? followMs : 0), stoppedMs),
-    hasCut: isCurrent && hasCuts,
-    isSteady: isCurrent && hasCuts && !isResumed && !mayMissCuts,
+    hasCut: isCurrent,
+    isSteady: isCurrent && !isResumed && !mayMissCuts,
     isFinished,
     report: isFinished && last.code === 0 ? last.out : undefined,
   };

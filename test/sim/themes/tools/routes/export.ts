@@ -2,7 +2,6 @@
 
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { toPublicType } from "../../../../../src/base/content_type.ts";
-import { Level } from "../../../../../src/base/levels.ts";
 import { checkCopy, checkRevisions } from "../compare.ts";
 import { maybe, occupyTarget, require, type Scene } from "../scene.ts";
 import { sleep } from "../workload.ts";
@@ -56,9 +55,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   await evicting;
   await workload.stop();
   const isUndisturbed = !scene.nemesis.hasFaultSince(startMs) && last.startMs === startMs;
-  // Older nodes have no message that releases a peer's views, so those views time out.
-  const releasesViews = scene.sourceLevel > Level.MultiPartitionScans || source.nodes.length === 1;
-  if (isUndisturbed && releasesViews && !mayEvictSnapshot) {
+  if (isUndisturbed && !mayEvictSnapshot) {
     await sleep(RELEASE_MS);
     const pinned = source.nodes.flatMap(({ process }) =>
       process?.running?.node.hosting?.pinnedViews.pinned ?? []
@@ -71,7 +68,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   require(end.startsWith('{"done":true'), "exit code 0 means complete", `the last line is ${end}`);
   const { oneMoment } = JSON.parse(end);
   const mayLoseSnapshot = scene.nemesis.hasFaultSince(fromMs) || last.startMs > fromMs ||
-    mayEvictSnapshot || scene.sourceLevel < Level.MultiPartitionScans;
+    mayEvictSnapshot;
   require(oneMoment || mayLoseSnapshot, "an export is a snapshot", last.err);
   const ifAbsent = maybe(scene, 0.3, "--if-absent");
   const kept = random.chance(0.4) ? await occupyTarget(scene, ifAbsent.length > 0) : undefined;
@@ -81,8 +78,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const { err } = await importFile(scene, bytes, ifAbsent);
   require(!/no end line|but this file has/.test(err), "an export counts its keys", err);
   // Without a snapshot, each page of a collection may show another state.
-  const mayMixPages = scene.sourceLevel < Level.MultiPartitionScans ||
-    /current state/.test(last.err);
+  const mayMixPages = /current state/.test(last.err);
   const isPaged = (key: string) =>
     text.split("\n").some((line) => line.includes(JSON.stringify(key)) && /"more":true/.test(line));
   checkCopy(scene, {

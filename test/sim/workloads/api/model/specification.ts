@@ -30,8 +30,6 @@ export type Request =
     readonly kind: "watch";
     readonly watcher: string;
     readonly key: string;
-    /** Whether the watch may miss that an absent key was set and deleted again. */
-    readonly mayMissTransients: boolean;
   }
   | {
     readonly kind: "txn";
@@ -49,9 +47,6 @@ export type Request =
   | {
     readonly kind: "clear";
     readonly key: string;
-    /** Whether it began below the feature level from which no concurrent write saves the key. */
-    readonly isLenient?: boolean;
-    maySpare?: boolean;
   };
 
 export interface Input {
@@ -74,8 +69,7 @@ export type ApiOperation = Operation<Input, Reply>;
 interface Watch {
   readonly watcher: string;
   readonly key: string;
-  /** `absent`: the key only has to be absent at `EXEC`. */
-  readonly status: "unchanged" | "changed" | "absent";
+  readonly status: "unchanged" | "changed";
 }
 
 interface State {
@@ -191,13 +185,12 @@ function execute(
   let expected: Expected = "OK";
   switch (request.kind) {
     case "watch": {
-      const { watcher, key, mayMissTransients } = request;
-      const status = mayMissTransients && !db.has(key) ? "absent" : "unchanged";
-      watches = [...watches, { watcher, key, status }];
+      const { watcher, key } = request;
+      watches = [...watches, { watcher, key, status: "unchanged" }];
       break;
     }
     case "clear":
-      if (!request.maySpare || choose(2) === 1) db.delete(request.key);
+      db.delete(request.key);
       break;
     case "txn": {
       const context = { db, stamps: state.stamps, newLease: request.newLease ?? -id };
@@ -205,8 +198,8 @@ function execute(
       break;
     }
     case "redis": {
-      const isBroken = ({ watcher, key, status }: Watch) =>
-        watcher === request.watcher && (status === "changed" || status === "absent" && db.has(key));
+      const isBroken = ({ watcher, status }: Watch) =>
+        watcher === request.watcher && status === "changed";
       if (watches.some(isBroken)) return undefined;
       watches = watches.filter(({ watcher }) => watcher !== request.watcher);
       expected = request.commands.map((words) => executeCommand(db, words));

@@ -1,7 +1,6 @@
 // Rounds on data: recorded transcripts, iteration with cursors, and clients that block.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../../src/base/levels.ts";
 import { HyperLogLog } from "../../../../../src/redis_data/hyperloglog.ts";
 import { plain } from "../../../../redis/comparable_replies.ts";
 import { Interrupted, type Round } from "./round.ts";
@@ -9,14 +8,11 @@ import { readTranscripts, replay, type Topic } from "./transcript.ts";
 
 /** Replays a random transcript on keys that share a partition, or on keys that do not. */
 export async function checkTranscript(round: Round, topic: Topic): Promise<void> {
-  const { name, isHealed, env: { random, hasClockFaults, mayExpireLate, featureLevel } } = round;
+  const { name, isHealed, env: { random, hasClockFaults, mayExpireLate } } = round;
   const transcript = random.pick(readTranscripts().filter((one) => one.topic === topic));
-  const mayMissTransients = featureLevel() < Level.BindingVotes;
-  // Stop before the first TTL if a clock may jump ahead, and before `WATCH` of a deleted key if the
-  // cluster may miss that the key is set and deleted again.
-  const end = transcript.exchanges.findIndex(({ words }, i, all) =>
-    (hasClockFaults || mayExpireLate) && /expire|'px'/.test(words.join()) ||
-    mayMissTransients && words[0] === "watch" && all[i - 1]?.words[0] === "del"
+  // Stop before the first TTL if a clock may jump ahead.
+  const end = transcript.exchanges.findIndex(({ words }) =>
+    (hasClockFaults || mayExpireLate) && /expire|'px'/.test(words.join())
   );
   // `SCRIPT KILL` would end the scripts of other clients, which the recording does not have.
   const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined)

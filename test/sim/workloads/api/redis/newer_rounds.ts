@@ -3,14 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1 } from "../../../../../src/base/bytes.ts";
-import { Level } from "../../../../../src/base/levels.ts";
 import type { Words } from "../model/database.ts";
 import { Interrupted, type Round, type Session } from "./round.ts";
-
-/** Ends the round if some node may lack its commands. */
-export function requireNewerCommands({ env }: Round): void {
-  if (env.featureLevel() < Level.Progress) throw new Interrupted();
-}
 
 /** Runs tasks at once, and lets all of them end before it reports a failure. */
 async function runTogether<T>(tasks: readonly Promise<T>[]): Promise<T[]> {
@@ -34,7 +28,6 @@ function withPayload(before: string, payload: string, after = ""): Words {
 
 /** Lets two connections race with conditional writes, of which exactly one must succeed. */
 export async function checkConditionalWrites(round: Round): Promise<void> {
-  requireNewerCommands(round);
   const { name, env: { random } } = round;
   const [a, b, hash, zset] = [..."abhz"].map((letter) => name + letter);
   const sessions = await connectTwice(round);
@@ -82,7 +75,6 @@ const DUMPED = [
 
 /** Copies a key with DUMP on one node and RESTORE on another. */
 export async function checkDump(round: Round): Promise<void> {
-  requireNewerCommands(round);
   const { name, env: { random } } = round;
   const [add, read] = random.pick(DUMPED);
   const [source, target] = await connectTwice(round);
@@ -111,7 +103,6 @@ export async function checkDump(round: Round): Promise<void> {
 
 /** Changes a library on one node, and checks that the next call on any other runs the new code. */
 export async function checkFunctions(round: Round): Promise<void> {
-  requireNewerCommands(round);
   const { name, isHealed } = round;
   const library = name.replace(/\W/g, "_");
   const [counter, log] = [`{t}a/${name}`, `${name}log`];

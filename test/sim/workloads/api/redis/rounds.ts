@@ -18,12 +18,7 @@ import {
   checkPendingEntries,
   checkSpreadCollections,
 } from "./limit_rounds.ts";
-import {
-  checkConditionalWrites,
-  checkDump,
-  checkFunctions,
-  requireNewerCommands,
-} from "./newer_rounds.ts";
+import { checkConditionalWrites, checkDump, checkFunctions } from "./newer_rounds.ts";
 import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
 import { Interrupted, Round } from "./round.ts";
 import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
@@ -53,7 +48,7 @@ const CHECKS = {
   "spread-collections": checkSpreadCollections,
   databases: checkDatabases,
   hyperloglogs: checkHyperLogLogs,
-  geo: (round: Round) => (requireNewerCommands(round), checkTranscript(round, "geo")),
+  geo: (round: Round) => checkTranscript(round, "geo"),
   "conditional-writes": checkConditionalWrites,
   dump: checkDump,
   functions: checkFunctions,

@@ -6,7 +6,6 @@ import { COMMAND_TABLE } from "../../../../../src/redis/commands/table.ts";
 import { encodeRequest } from "../../../../redis/client.ts";
 import { plain } from "../../../../redis/comparable_replies.ts";
 import { type Round, type Session, toFields } from "./round.ts";
-import { Feature } from "../../../../../src/base/levels.ts";
 
 const SLOTS = 16_384;
 const NO_PERMISSION = /^error: NOPERM /;
@@ -215,7 +214,6 @@ export async function checkTopology(round: Round): Promise<void> {
 
 /** Checks that the replies of all masters add up, whichever lists other clients have read. */
 async function checkEveryMaster(round: Round, session: Session): Promise<void> {
-  if (round.env.featureLevel() < Feature.masterShares) return;
   const ranges = await session.call<SlotRange[]>("CLUSTER SLOTS");
   const keys = [..."abcdef"].map((letter) => `${round.name}/every/${letter}`);
   await session.expect(...keys.map((key) => [`SET ${key} 1`, "OK"] as const));

@@ -2,7 +2,6 @@
 // pages, and a Redis client removes runs of items in between.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../../src/base/levels.ts";
 import { SMALL_VALUES } from "../../../limits/ranges.ts";
 import { limit } from "../../../reach/recorder.ts";
 import { RedisUser } from "../redis_user.ts";
@@ -67,8 +66,7 @@ const KINDS: readonly Kind[] = [{
 async function checkRepeatedRead(round: Round, document: unknown): Promise<void> {
   const get = { op: "get", key: round.name };
   const http = await NodeClient.find(round);
-  const mayOmit = round.env.featureLevel() < Level.CollectionDocuments ||
-    RENDERING_LIMITS.some((name) => limit(name) <= Math.max(...SMALL_VALUES[name]));
+  const mayOmit = RENDERING_LIMITS.some((name) => limit(name) <= Math.max(...SMALL_VALUES[name]));
   const { results } = await http.post("/txn", { then: [get, get] });
   assertEquals(results.length, 2);
   for (const { record } of results) {

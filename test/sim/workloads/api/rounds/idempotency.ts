@@ -3,7 +3,6 @@
 // request and rejects every other one. A key of another token has no effect.
 
 import { assert, assertEquals } from "@std/assert";
-import { Feature, Level } from "../../../../../src/base/levels.ts";
 import { countWaiver } from "../../../checks/tally.ts";
 import { connectSdk } from "../environment.ts";
 import { type HttpRequest, JSON_BODY } from "../http_user.ts";
@@ -169,12 +168,8 @@ async function checkRepeatedOrder({ env, name }: Round): Promise<void> {
 
 export async function checkIdempotency(round: Round): Promise<void> {
   const { env, env: { random }, name, isLast } = round;
-  if (env.hasClockFaults || env.featureLevel() < Level.Tiering) {
-    return countWaiver(
-      env.hasClockFaults ? "expiry beside two wrong clocks" : "a feature of a later level",
-    );
-  }
-  if (env.featureLevel() >= Feature.writeMarks) await checkRepeatedOrder(round);
+  if (env.hasClockFaults) return countWaiver("expiry beside two wrong clocks");
+  await checkRepeatedOrder(round);
   const owners = await (await NodeClient.find(round)).requiresTokens()
     ? ["root", "peer"]
     : ["root"];

@@ -3,9 +3,7 @@
 // some way, often from its cache.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../../src/base/levels.ts";
 import type { Entry, Kv, PontoonError } from "../../../../../src/client/mod.ts";
-import { countWaiver } from "../../../checks/tally.ts";
 import { connectSdk, TIMEOUT_MS } from "../environment.ts";
 import { LEASE_TTL_MS } from "../scenario.ts";
 import type { Json, Round } from "./round.ts";
@@ -390,7 +388,6 @@ async function play(scene: Scene): Promise<void> {
 
 export async function checkSdkOptions(round: Round): Promise<void> {
   const { env, env: { random }, name, isLast } = round;
-  if (env.featureLevel() < Level.Tiering) return countWaiver("a feature of a later level");
   const prefix = random.pick([`${name}/`, `{${name}}`]);
   const options = drawArguments({ env, prefix, revision: 0, lease: undefined }, "connect");
   await using kv = await connectSdk(env, options.token, options);

@@ -3,7 +3,6 @@
 // within a few runs: through the client's queue, a snapshot or a reservation.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../../src/base/levels.ts";
 import {
   CUTS_WAITING_MAX,
   PINNED_VIEWS_MAX,
@@ -65,7 +64,7 @@ export async function checkTransactTurns({ env, kv, name }: Round): Promise<void
 
   const call = async (client: Kv, writes: boolean): Promise<number[]> => {
     const style = random.pick(["list", "get", "entry"]);
-    const isSupported = env.featureLevel() >= Level.Reservations && hasProductionLimits();
+    const isSupported = hasProductionLimits();
     let runs = 0;
     const seen = await client.transact(async (tx) => {
       runs++;

@@ -2,11 +2,9 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { latin1FromBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
-import { Level } from "../../../../../src/base/levels.ts";
 import type { Key } from "../../../../../src/client/encoding/key.ts";
 import type { Entry } from "../../../../../src/client/types.ts";
 import { encodeBase64Url } from "../../../../../src/http/base64url.ts";
-import { countWaiver } from "../../../checks/tally.ts";
 import { SMALL_VALUES } from "../../../limits/ranges.ts";
 import type { SeededRandom } from "../../../world/random.ts";
 import { limit } from "../../../reach/recorder.ts";
@@ -162,13 +160,10 @@ export async function checkValues(round: Round): Promise<void> {
 async function checkReplay(http: NodeClient, path: string): Promise<void> {
   // A jump of a clock can end the retention of the idempotency key.
   if (http.round.env.hasClockFaults) return;
-  const hasOwner = http.round.env.featureLevel() >= Level.Owners;
   const put = { method: "PUT", path, headers: { "idempotency-key": path }, body: "first" };
   const first = await http.send(put, 201);
   const replay = await http.send(put, 201);
   assertEquals([replay.text, replay.headers.get("pontoon-replayed")], [first.text, "true"]);
-  // Once the level has risen, a result without an owner counts as another token's.
-  if (!hasOwner) return countWaiver("a feature of a later level");
   await http.send({ ...put, body: "second" }, 422);
   const { value, revision } = await http.get(path);
   assertEquals([value, revision], ["first", JSON.parse(first.text).revision]);

@@ -38,18 +38,21 @@ shopTest("beside a hot key, prices arrive, and only that key's watch misses chan
   ...NARROW,
   partitions: 1,
 }, async (shop) => {
+  // The load makes the proxy ask for large pages.
+  await shop.fill("prices/item/", 30, DOCUMENT);
   await shop.open();
-  const { watchCursor } = (await shop.atShop("/keys?prefix=prices/&consistency=stale")).json;
+  await sleep(6000);
+  const { watchCursor } =
+    (await shop.atShop("/keys?prefix=prices/&limit=1&consistency=stale")).json;
   const poll = (key: string) =>
     shop.atShop(`/watch?key=${key}&consistency=stale&until=now&after=${watchCursor}`);
   const stream = await shop.edge.fetch("/watch?prefix=prices/&consistency=stale");
   const streamed = stream.text();
   await using _ = heat(shop);
-  await sleep(8000);
   for (let i = 0; i < 5; i++) {
     await shop.put("prices/tea", `${i}`);
     await shop.awaitValue("prices/tea", `${i}`, 3000);
-    await sleep(2000);
+    await sleep(300);
   }
   assertEquals(shop.findLogged("edge.behind"), []);
   assertEquals((await poll("prices/tea")).text.match(/event: put/g)!.length, 5);

@@ -5,7 +5,7 @@
 import type { Clock } from "../../platform/ports.ts";
 import type { Poll } from "./prefix_reader.ts";
 
-/** Time that consecutive partial polls must take to be a lag. */
+/** Time that consecutive partial polls, or the body of one with repeated keys, take in a lag. */
 const BACKLOG_MS = 1000;
 /** Time on the line above which the versions of one poll, about a second's, prolong a lag. */
 const HEAVY_POLL_MS = 500;
@@ -28,12 +28,14 @@ export class LagDetector {
     return this.#clock.monotonicMs() < this.#calmAtMs;
   }
 
-  notePoll({ partial, length, durationMs, latest }: Poll): void {
+  notePoll({ changes, partial, length, durationMs, bodyMs, latest }: Poll): void {
     const before = this.#backlog;
-    const backlog = this.#backlog = partial.size === 0
-      ? { length: 0, durationMs: 0 }
-      : { length: before.length + length, durationMs: before.durationMs + durationMs };
-    const hasBacklog = backlog.durationMs >= BACKLOG_MS;
+    const backlog = { length: before.length + length, durationMs: before.durationMs + durationMs };
+    this.#backlog = partial.size > 0 ? backlog : { length: 0, durationMs: 0 };
+    // Pages grow with the line's use, so the first partial one would come seconds later.
+    const fillsLine = bodyMs >= BACKLOG_MS &&
+      new Set(changes.map(({ key }) => key)).size < changes.length;
+    const hasBacklog = fillsLine || partial.size > 0 && backlog.durationMs >= BACKLOG_MS;
     if (hasBacklog) this.#bytesPerMs = backlog.length / backlog.durationMs;
     const { droppedBytes = 0 } = latest ?? {};
     const isHeavy = droppedBytes > 0 && droppedBytes + length > HEAVY_POLL_MS * this.#bytesPerMs;

@@ -50,9 +50,10 @@ export interface Poll extends ClockReading {
   /** Time up to which the other partitions now have every write. */
   readonly since: Timestamp;
   readonly receivedAt: Timestamp;
-  /** Length of the response, and the time that it took beside home's wait. */
+  /** Length of the response, and the time that it took beside home's wait, and that of its body. */
   readonly length: number;
   readonly durationMs: number;
+  readonly bodyMs: number;
   /** Set if home has sent only the latest states. A node of 0.10.0 sends every version. */
   readonly latest: {
     /** The index up to which each partial partition must be read before it is exact. */
@@ -220,6 +221,7 @@ export class PrefixReader {
       receivedAt,
       length: text.length,
       durationMs: receivedAt.monotonicMs - since.monotonicMs,
+      bodyMs: receivedAt.monotonicMs - head.monotonicMs,
       latest: droppedBytes === undefined ? undefined : {
         ends: new Map(toIndexes(ends)),
         droppedKeys: dropped.map(({ data }) => decodeKey(JSON.parse(data))),

@@ -2,7 +2,8 @@
 // hashes, Pontoon's version and Git commit, the operating system and the CPU count.
 
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { createReadStream, existsSync, statSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
 import { resolve } from "node:path";
 import type { RunResults } from "../check/run_record.ts";
 import type { RunOptions } from "../options.ts";
@@ -85,11 +86,11 @@ async function describeCommand(command: string): Promise<Record<string, string>>
 }
 
 /** Returns one hash of Pontoon's source, because neither a package nor an edit has a commit. */
-function hashSource(): string {
+async function hashSource(): Promise<string> {
   const hash = createHash("sha256");
-  const files = readdirSync(`${ROOT}src`, { recursive: true, encoding: "utf8" });
+  const files = await readdir(`${ROOT}src`, { recursive: true });
   for (const file of files.filter((name) => /(^|[\\/])\w[\w.-]*\.(ts|json)$/.test(name)).sort()) {
-    hash.update(`${file}\0`).update(readFileSync(`${ROOT}src/${file}`));
+    hash.update(`${file}\0`).update(await readFile(`${ROOT}src/${file}`));
   }
   return `sha256:${hash.digest("hex")}`;
 }
@@ -100,7 +101,7 @@ export function runsOwnSource(system: string): boolean {
 }
 
 async function describeSystemCode({ system, hosts }: RunOptions): Promise<Record<string, string>> {
-  if (runsOwnSource(system)) return { "src/": hashSource() };
+  if (runsOwnSource(system)) return { "src/": await hashSource() };
   if (isModulePath(system)) return isPresent(system) ? await describeSystemModule(system) : {};
   const [, command] = /^(?:cmd|maelstrom):(.*)/s.exec(system) ?? [];
   // With `--hosts`, the program is on the hosts.

@@ -41,7 +41,8 @@ function test(name, body, withoutDeno = []) {
 
 function store(...words) {
   const command = `./start {host} raft.ts {port} {name} {named-peers} {data}`;
-  return ["--system", `cmd:NOTE='$HOME;' ${command} ${words.map(shellQuote).join(" ")}`];
+  // A longer value would be hidden in the log, as a possible secret.
+  return ["--system", `cmd:NOTE='$PWD;' ${command} ${words.map(shellQuote).join(" ")}`];
 }
 
 const flags = (text) => `--rate 30 --seed 1 ${text}`.split(" ");
@@ -75,7 +76,7 @@ Deno.test("the agent can be bundled from an installed package", async () => {
   try {
     const root = `${dir}/node_modules/pontoon/`;
     const manifests = ["deno.json", "deno.lock", "package.json", "src/import_map.json"];
-    for (const name of ["chaos", "checker", "scripts", ...manifests]) {
+    for (const name of ["chaos", "checker", "scripts", "src/platform", ...manifests]) {
       cpSync(ROOT + name, root + name, { recursive: true });
     }
     const bundle = await bundleProgram(`${root}chaos/hosts/agent.ts`, root);
@@ -118,7 +119,7 @@ test("a planted stale read is found, and arguments stay text", async (net) => {
   assertEquals(await chaos.code, 1, chaos.output);
   assertMatch(chaos.output, /Stale read: .* a leader partition \(n\d \| n\d n\d\)/);
   const log = chaos.read("nodes/n3.log");
-  assert(log.startsWith("<$HOME;>"), log);
+  assert(log.startsWith("<$PWD;>"), log);
   assertStringIncludes(log, AWKWARD.map((word) => `<${word}>`).join(""));
   assertEquals(await net.listLeftovers(), []);
 });

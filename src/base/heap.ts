@@ -12,6 +12,11 @@ export class Heap<Item> {
     return this.#items[0];
   }
 
+  /** Yields the items in no particular order. */
+  [Symbol.iterator](): Iterator<Item> {
+    return this.#items.values();
+  }
+
   push(item: Item): void {
     const items = this.#items;
     let index = items.push(item) - 1;

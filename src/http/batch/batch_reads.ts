@@ -5,6 +5,7 @@
 // them.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { listOverdueKeys } from "../../node/api/errors.ts";
 import type { Failure, NodeService, ReadResponse, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { contentLength } from "../../store/mod.ts";
@@ -108,24 +109,31 @@ export class BatchReads {
     const share = Math.floor(sizeBytesMax / positions.size);
     const responses = new Array<ReadResponse | Failure>(keys.length);
     let fits = true;
-    await Promise.all([...positions].map(async ([partition, own]) => {
+    const readPart = async (partition: PartitionId, own: number[], options: RequestOptions) => {
       const query = {
         keys: own.map((position) => keys[position]),
         ranges: [],
         sizeBytesMax: share,
         inPlace: true,
       } as const;
-      const found = await this.#service.readMany(partition, query, this.#options)
-        .catch(this.#onFault);
+      const found = await this.#service.readMany(partition, query, options).catch(this.#onFault);
       if (found.ok) {
         if (found.release !== undefined) this.#releases.push(found.release);
         const { appliedIndex, timeMs, records } = found;
         own.forEach((position, i) =>
           responses[position] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
         );
-      } else if (SPLIT_CODES.has(found.code)) fits = false;
-      else for (const position of own) responses[position] = found;
-    }));
+        return;
+      }
+      if (SPLIT_CODES.has(found.code)) return void (fits = false);
+      for (const position of own) responses[position] = found;
+      // An overdue key fails alone. The others have waited once, so they now wait for no key.
+      const failed = new Set(options.failFastOnLock ? found.keys : listOverdueKeys(found));
+      const rest = own.filter((position) => !failed.has(keys[position]));
+      if (rest.length === 0 || rest.length === own.length) return;
+      await readPart(partition, rest, { ...options, failFastOnLock: true });
+    };
+    await Promise.all([...positions].map(([part, own]) => readPart(part, own, this.#options)));
     if (!fits || this.#isOver) this.release();
     // Reach: BATCH_READS_SIZE_BYTES_LONG
     return fits ? responses : undefined;

@@ -1,26 +1,41 @@
 // Read barrier for expiry (invariant: reads-await-expiry). Only an entry advances the state's time,
 // so a key outlives its deadline until the next one commits. That is long after an election or a
-// pause. A read of such an overdue key waits while the leader logs the time.
+// pause. A read of such an overdue key waits while the leader logs the time. If the leader cannot
+// commit, the wait ends, and only a read that would return an overdue key fails.
 
 import { registerGauges } from "../../base/gauges.ts";
-import { EXPIRY_BARRIER_KEYS_MAX } from "../../base/limits.ts";
+import { EXPIRY_BARRIER_KEYS_MAX, SCAN_EXAMINED_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Key, Store } from "../../store/mod.ts";
 import type { PartitionTime } from "../../time/partition_time.ts";
+import type { Failure } from "../api/api_types.ts";
+import { failure } from "../api/errors.ts";
 import type { Proposer } from "./proposer.ts";
 import { type ReadScope, scopeKey } from "./read_scope.ts";
 
-/** Longest wait. A leader that cannot commit, because most disks hang, must still serve reads. */
+/** Longest wait. A leader that cannot commit, because most disks hang, must still serve other keys. */
 const WAIT_MS_MAX = 2000;
 /** Time without a commit after which the leader counts as stalled. A read with less time fails. */
 const STALL_MS_MIN = 250;
 /** Delay after a rejected proposal, for example during a consistent cut. */
 const RETRY_MS = 10;
 
+const NOT_EXPIRED = failure(
+  "unavailable",
+  "none",
+  "a key's expiry is due, but no quorum has stored it: check the disks",
+);
+
+/** Result of a wait. It is `stalled` if the leader has proved unable to commit. */
+export type ExpiryOutcome = ReadOutcome | "stalled";
+
 interface ExpiryBarrierDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
-  readonly store: Pick<Store, "timeMs" | "nextExpiryMs" | "metadata" | "due" | "hasLeases">;
+  readonly store: Pick<
+    Store,
+    "timeMs" | "nextExpiryMs" | "metadata" | "due" | "hasLeases" | "page"
+  >;
   readonly time: Pick<PartitionTime, "isLeading" | "shownMs" | "omitsSleep" | "isStale">;
   readonly proposer: Pick<Proposer, "proposeOwn">;
 }
@@ -44,13 +59,18 @@ export class ExpiryBarrier {
     return this.#deps.time.isLeading && this.#deps.time.omitsSleep;
   }
 
+  /** The time up to which a read that starts now must see every expiry. */
+  get nowMs(): number {
+    return this.#omitsSleep ? Number.MAX_SAFE_INTEGER : this.#deps.time.shownMs();
+  }
+
   /** Returns whether the scope may hold a key that is live although its deadline has passed. */
-  hasOverdueKey({ keys, ranges, usesTime }: ReadScope): boolean {
+  hasOverdueKey({ keys, ranges, usesTime }: ReadScope, startMs?: number): boolean {
     const { store, time } = this.#deps;
     if (usesTime && time.isLeading && time.isStale) return true;
     const nextMs = store.nextExpiryMs();
     if (nextMs === undefined) return false;
-    const nowMs = this.#omitsSleep ? Number.MAX_SAFE_INTEGER : time.shownMs();
+    const nowMs = startMs ?? this.nowMs;
     if (nextMs > nowMs || store.timeMs >= nowMs) return false;
     const isOverdue = (dueMs = Infinity) => dueMs > store.timeMs && dueMs <= nowMs;
     if (keys.some((key) => isOverdue(store.metadata(key)?.expiresAtMs))) return true;
@@ -64,6 +84,32 @@ export class ExpiryBarrier {
     );
   }
 
+  /**
+   * Returns the failure of a stalled read that would return a key that was overdue at `startMs`.
+   * The failure names the overdue keys. Of a range, it names the first, unless that is too far to
+   * find.
+   */
+  checkStalled({ keys, ranges }: ReadScope, startMs: number): Failure | undefined {
+    const { store } = this.#deps;
+    const isOverdue = (key: Key) => this.hasOverdueKey(scopeKey(key), startMs);
+    const overdue = keys.filter(isOverdue);
+    if (overdue.length > 0) return { ...NOT_EXPIRED, keys: overdue };
+    for (const range of ranges) {
+      if (!this.hasOverdueKey({ keys: [], ranges: [range] }, startMs)) continue;
+      const { start, end, limit = SCAN_EXAMINED_MAX, reverse = false, want = "count" } = range;
+      // A count, like a comparison of a range, depends on keys that it does not return.
+      const isListing = want !== "count";
+      const sizeBytesMax = isListing ? range.sizeBytesMax! : Infinity;
+      const query = { start, end, limit, reverse, sizeBytesMax };
+      const { records, resume } = store.page({ ...query, want: isListing ? want : "keys" }, "pass");
+      const first = records.find(({ key }) => isOverdue(key));
+      if (first !== undefined) return { ...NOT_EXPIRED, keys: [first.key] };
+      const isComplete = isListing || resume === undefined || records.length === range.limit;
+      if (!isComplete) return NOT_EXPIRED;
+    }
+    return undefined;
+  }
+
   /** Returns the overdue keys for a read that must not wait, and starts to log the time. */
   findOverdue(keys: readonly Key[], deadlineMs: number): readonly Key[] | undefined {
     if (!this.hasOverdueKey({ keys, ranges: [] })) return undefined;
@@ -73,13 +119,13 @@ export class ExpiryBarrier {
   }
 
   /**
-   * Calls `resume` with `ready` once the state has reached the current time, or the leader has
-   * proved unable to commit. It gets `timeout` if the deadline comes before both.
+   * Calls `resume` with `ready` once the state has reached the current time, or with `stalled`.
+   * It gets `timeout` if the deadline comes before both.
    */
-  wait(deadlineMs: number, resume: (outcome: ReadOutcome) => void): void {
+  wait(deadlineMs: number, resume: (outcome: ExpiryOutcome) => void): void {
     const { clock, store, time } = this.#deps;
     if (!time.isLeading) return resume("not-leader");
-    const release = (outcome: ReadOutcome = "ready") => {
+    const release = (outcome: ExpiryOutcome = "ready") => {
       this.#waiting.get(release)?.cancel();
       if (this.#waiting.delete(release)) resume(time.isLeading ? outcome : "not-leader");
     };
@@ -93,7 +139,7 @@ export class ExpiryBarrier {
     // A time that omits a sleep may be hours old, so no read settles for it.
     const timer = waitMs > leftMs || this.#omitsSleep
       ? clock.setTimer(leftMs, () => release("timeout"))
-      : clock.setTimer(waitMs, () => release());
+      : clock.setTimer(waitMs, () => release("stalled"));
     this.#waiting.set(release, timer);
     if (!this.#isLogging) this.#logTime();
   }

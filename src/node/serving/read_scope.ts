@@ -2,10 +2,14 @@
 
 import type { Key, PageQuery } from "../../store/mod.ts";
 
+/** A half-open range, with the bounds of its page if it has any. An undefined end is no bound. */
+export interface ScopeRange extends Partial<Omit<PageQuery, "start">> {
+  readonly start: Key;
+}
+
 export interface ReadScope {
   readonly keys: readonly Key[];
-  /** Half-open ranges. An undefined end is no bound. */
-  readonly ranges: readonly { readonly start: Key; readonly end?: Key | undefined }[];
+  readonly ranges: readonly ScopeRange[];
   /** Whether the read copies its values without a bound that its caller has made room for. */
   readonly isPaced?: true;
   /** Whether the caller computes with the time in the response, as a script or a queue does. */

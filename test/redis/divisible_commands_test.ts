@@ -1,7 +1,7 @@
 // Tests commands such as MSET and MGET, which are atomic unless they must be divided. Each part must
 // then be atomic, and the reply must not deny the effect of any part. No other command is divided.
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import {
   READ_RECORDS_MAX,
   TXN_ENTRY_OPERATIONS_MAX,
@@ -12,9 +12,9 @@ import { largeTest } from "../support/scale.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
-/** Opens a server whose two-phase commits are rejected, as they are for a key with a lease. */
+/** Opens a server that divides MSET, and whose two-phase commits are rejected. */
 async function openDividing(): Promise<TestRedisServer> {
-  const test = await TestRedisServer.open();
+  const test = await TestRedisServer.open({ pipelines: "unordered" });
   test.node.transact = () => Promise.resolve(failureOf("conflict"));
   return test;
 }
@@ -64,20 +64,37 @@ Deno.test("pipelined commands keep their order and replies, whether or not they 
   }
 });
 
-largeTest(
-  "MSET in one partition is one transaction up to the limit of MULTI, and succeeds beyond it",
-  async () => {
-    await using test = await TestRedisServer.open();
-    test.node.isLeader = false;
-    const client = await test.client();
-    for (const count of [TXN_OPERATIONS_MAX + 1, TXN_ENTRY_OPERATIONS_MAX + 1]) {
-      const pairs = Array.from({ length: count }, (_, i) => [`{t}${i}`, 1]).flat();
-      assertEquals(await client.pipeline([["MSET", ...pairs]]), ["OK"]);
-      assertEquals(test.node.writes.splice(0).length === 1, count <= TXN_ENTRY_OPERATIONS_MAX);
-      assertEquals(await client.call("DBSIZE"), count);
-    }
-  },
-);
+largeTest("MSET is one transaction up to the limits of MULTI, and fails beyond them", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.isLeader = false;
+  const client = await test.client();
+  const mset = (count, value, tag = () => "{t}") =>
+    client.pipeline([[
+      "MSET",
+      ...Array.from({ length: count }, (_, i) => [tag(i) + i, value]).flat(),
+    ]]);
+  const large = "x".repeat(900_000);
+  for (const args of [
+    [TXN_ENTRY_OPERATIONS_MAX + 1, 1],
+    [10, large],
+    [10, large, (i) => i % 2 ? "{t}" : "{far}"],
+  ]) {
+    assertMatch((await mset(...args))[0].message, /nothing was done/);
+  }
+  assertEquals(test.node.writes, []);
+  for (const args of [[TXN_OPERATIONS_MAX + 1, 1], [9, large]]) {
+    assertEquals(await mset(...args), ["OK"]);
+    assertEquals(test.node.writes.splice(0).length, 1);
+  }
+});
+
+Deno.test("an MSET that cannot commit as a whole is not divided", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.transact = () => Promise.resolve(failureOf("conflict"));
+  const client = await test.client();
+  await assertRejects(() => client.call("MSET", "a", 1, "far", 1));
+  assertEquals(await client.call("DBSIZE"), 0);
+});
 
 for (const outcomes of [["none", "unknown"], ["unknown", "none"]] as const) {
   Deno.test(`a divided MSET returns UNKNOWN if its parts end as ${outcomes.join(", ")}`, async () => {

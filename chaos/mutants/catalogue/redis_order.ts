@@ -54,7 +54,7 @@ export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
     breaks: "multi-key-is-atomic",
     recipe: order("mixture"),
     file: "src/redis/pipeline/multi_key.ts",
-    target: "work.dividesByPartition && !call.context.keepsOrder(call.client)",
+    target: "work.dividesByPartition && isDivisible",
     replacement: "work.dividesByPartition",
   },
   {

@@ -3,7 +3,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { TXN_OPERATIONS_MAX } from "../../base/limits.ts";
-import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import { ErrorReply } from "../../redis_data/resp/reply.ts";
 import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 import { recordOf } from "../commands/read_helpers.ts";
 import { isCausedByRequest } from "../../node/api/submission.ts";
@@ -67,9 +67,8 @@ export class MultiKeyPath {
   #finishMerged(group: readonly MultiKeyItem[], result: SpeculationResult): void {
     const { client, context } = this.#caller;
     group.forEach((item, i) => {
-      item.reply = result.ok
-        ? (result.reply as Reply[])[i]
-        : context.failureToReply(client, result, item.speculation.keys[0]);
+      if (!result.ok) item.reply = context.failureToReply(client, result, item.speculation.keys[0]);
+      else item.reply = Array.isArray(result.reply) ? result.reply[i] : result.reply;
     });
   }
 

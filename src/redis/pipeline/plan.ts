@@ -26,7 +26,7 @@ import { isWriteOnly } from "../speculation/write_only.ts";
 import { checkValueSizes } from "../values.ts";
 import { isPlainRead, routeKeys, toSpeculativeCommand } from "./command_speculation.ts";
 import type { Item, OptimisticItem } from "./items.ts";
-import { planWhole } from "./multi_key.ts";
+import { mayDivide, planWhole } from "./multi_key.ts";
 import { newPendingCommand } from "./operation_batch.ts";
 
 /** An item to queue, or a command that runs after all earlier ones and before all later ones. */
@@ -96,7 +96,9 @@ function planOperations(work: OperationPlan, call: Call): Item {
   }
   if (work.divisible && !isSingle) {
     const whole = planWhole(call, work);
-    if (whole === undefined) return newPendingCommand(work, call);
+    if (whole === undefined) {
+      return newPendingCommand(mayDivide(call, work) ? work : { ...work, divisible: false }, call);
+    }
     return {
       path: "multi-key",
       speculation: fromOperationPlan(work),

@@ -1,7 +1,5 @@
-// Recognizes arguments that a method ignores, and words the advice for them. They are usually habits
+// Recognizes arguments that a method would ignore, and words the advice for them. They are usually habits
 // from other clients: a positional TTL, a callback, or a second key.
-//
-// A stray argument only ever causes a warning, because released programs pass harmless ones.
 
 /** Advice of one method, by the kind of the stray argument. */
 export type ArgumentAdvice = {
@@ -45,7 +43,7 @@ export function isIteration(position: unknown, collection: unknown): boolean {
     : ["Set", "Map"].includes(readTag(collection));
 }
 
-/** Words a warning. It omits the value, which may be private, and would defeat warning only once. */
+/** Words the error. It omits the value, which may be private. */
 export function describeStray(
   value: unknown,
   optionNames: ReadonlySet<string>,

@@ -44,7 +44,7 @@ Deno.test("a string selector is a prefix, and a selector with only unknown field
   assertEquals(keys, ["a1", "a2"]);
   assertEquals([await kv.count("b"), await kv.count()], [1, 3]);
   assertThrows(() => kv.list(wrong({ prefx: "a" })), TypeError, "got prefx");
-  await assertRejects(() => kv.clear(wrong({ prefx: "a" })), TypeError, "got prefx");
+  await assertRejects(() => kv.clear(wrong({ prefx: "a" })), TypeError, "specify prefix");
   assertEquals((await kv.clear("a")).deletedCount, 2);
 });
 
@@ -148,72 +148,60 @@ Deno.test("with strict, the options of a transaction or a list can be passed to 
   assertEquals((await kv.get("a")).value, null);
 });
 
-Deno.test("a mistake with the option reads only warns, as it did before that option existed", async () => {
-  const warnings = [];
-  const log = (level, _, { error }) => level === "warn" && warnings.push(error);
-  await using kv = await new FakeCluster().connect({ strict: true, hooks: { log } });
-  for (const options of [{ reads: "local" }, { reads: ["a"] }, { reads: 2 }, { read: true }]) {
-    await kv.transact((tx) => tx.increment("n"), options);
-  }
-  assertEquals((await kv.get("n", wrong({ reads: "local" }))).value, "4");
-  assertEquals(warnings.slice(0, 2), [
-    'Unused "reads": it must be "leader" or "local"',
-    'Unknown option "read": it is called reads',
-  ]);
-  assertEquals(warnings.length, 3);
+Deno.test("an unknown value of reads is rejected", async () => {
+  await using kv = await new FakeCluster().connect();
+  await assertRejects(() => kv.transact(() => {}, { reads: "near" }), TypeError, '"local"');
 });
 
-Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
-  await using kv = await new FakeCluster().connect({ strict: true });
+Deno.test("a misspelled option is rejected although a cache could answer", async () => {
+  await using kv = await new FakeCluster().connect();
   await using _cache = await kv.cache("a");
   const options = wrong({ consistency: "stale", maxStalenesMs: 0 });
   await assertRejects(() => kv.get("a", options), TypeError, "maxStalenessMs");
   assertThrows(() => kv.list("a", options), TypeError, "maxStalenessMs");
 });
 
-Deno.test("an option that a method does not use warns once, with the right spelling", async () => {
+Deno.test("a field that cannot change the result warns once", async () => {
   const warnings = [];
   const log = (level, _, { error }) => level === "warn" && warnings.push(error);
   await using kv = await new FakeCluster().connect({ hooks: { log } });
   for (let i = 0; i < 2; i++) {
-    await kv.set("a", 1, wrong({ nx: true, unset: undefined }));
-    await Array.fromAsync(kv.list(wrong({ prefix: "a", limit: 1 })));
+    await kv.set("a", 1, wrong({ unset: undefined }));
+    await Array.fromAsync(kv.list(wrong({ prefix: "a", pageSize: 1 })));
     await kv.atomic().delete("a", wrong({ ttlMs: 1 })).commit();
     await kv.batch([wrong({ op: "get", key: "a", requestId: 7 })], { strict: true });
     const query = wrong({ prefix: "a", limit: 1 });
     await Array.fromAsync(kv.list(query, query));
   }
   assertEquals(warnings, [
-    'Unknown option "nx": it is called ifRevision, with the value 0',
-    'Unknown option "limit": it belongs in the options, after the selector',
+    'Unknown option "pageSize": it belongs in the options, after the selector',
     'Unknown option "ttlMs": this method takes ifRevision',
     'Unknown option "requestId": this method takes op, key, json',
   ]);
 });
 
-Deno.test("without strict, one object can be several arguments, and carry the caller's own fields", async () => {
-  await using kv = await new FakeCluster().connect(
-    wrong({ maxInflight: 1, hook: 1, hooks: { log() {} } }),
-  );
-  const job = wrong({ lease: "mine", only: true, expiration: 1, nx: true, TTL: 1, signals: [] });
-  await kv.set("a1", job, job);
-  await kv.batch([{ op: "put", key: "a2", value: 1, ...job }], wrong({ ttlMs: 1 }));
-  await kv.atomic().set("a3", 1, job).increment("n", 1, wrong({ ttl: 1 }))
-    .commit(wrong({ ttlMs: 1 }));
-  const query = wrong({ prefix: "a", limit: 2, starts: 1 });
+Deno.test("one object can be several arguments, and carry the caller's own fields", async () => {
+  await using kv = await new FakeCluster().connect({ region: "eu", hooks: { log() {} } });
+  const shared = { timeoutMs: 5000, ttlMs: 60_000, traceId: "7", start: 1, logger: console };
+  for (const key of ["a1", "a2", "a3", "b"]) await kv.set(key, 1, shared);
+  await kv.atomic().increment("b", 1, shared).commit();
+  assertEquals((await kv.get("b", shared)).value, 2);
+  await kv.delete("b", shared);
+  const query = { prefix: "a", limit: 2, traceId: "7" };
   assertEquals((await Array.fromAsync(kv.list(query, query))).map(({ key }) => key), ["a1", "a2"]);
   assertEquals(await kv.count(query, query), 3);
-  await kv.watch(query, wrong({ ...query, cursor: "c", timeout: 1 })).return();
-  await (await kv.cache(query, wrong({ interval: 100, ttl: 1 }))).close();
-  kv.queue("q", wrong({ visibility: 1, timeout: 1 }));
-  assertEquals((await kv.clear(query, query)).deletedCount, 3);
+  await kv.watch(query, query).return();
+  await assertRejects(() => kv.clear(query, query), TypeError, "limit");
+  const range = { prefix: "a", timeoutMs: 5000 };
+  assertEquals((await kv.clear(range, range)).deletedCount, 3);
 });
 
 Deno.test("the strict of a call overrides that of its client", async () => {
   for (const strict of [false, true]) {
-    await using kv = await new FakeCluster().connect({ strict });
-    await kv.set("a", [NaN], wrong({ ifRevison: 1, strict: false }));
-    await assertRejects(() => kv.set("a", [NaN], { strict: true }), TypeError, "would lose");
-    await assertRejects(() => kv.get("a", wrong({ singal: 1, strict: true })), TypeError, "signal");
+    await using kv = await new FakeCluster().connect({ strict, hooks: { log() {} } });
+    const value = [Uint8Array.of(1)];
+    await kv.set("a", value, wrong({ limit: 1, strict: false }));
+    await assertRejects(() => kv.set("a", value, { strict: true }), TypeError, "would lose");
+    await assertRejects(() => kv.get("a", wrong({ limit: 1, strict: true })), TypeError, "limit");
   }
 });

@@ -126,7 +126,7 @@ Deno.test("a foreign error with the code out-of-range is thrown", async () => {
   await assertRejects(() => atomic(error).operation.increment("a").commit(), RangeError);
 });
 
-Deno.test("only a strict builder rejects a condition that it cannot honor", () => {
+Deno.test("a builder rejects a condition that it cannot honor", () => {
   const options = { only: "present" };
   const steps = [
     (builder) => builder.set("k", 1, options),
@@ -134,8 +134,7 @@ Deno.test("only a strict builder rejects a condition that it cannot honor", () =
     (builder) => builder.increment("k", 1, options),
   ];
   for (const step of steps) {
-    step(new AtomicOperation(() => {}));
-    assertThrows(() => step(new AtomicOperation(() => {}, true)), TypeError, '"only"');
+    assertThrows(() => step(new AtomicOperation(() => {})), TypeError, '"only"');
   }
 });
 

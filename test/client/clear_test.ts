@@ -8,5 +8,5 @@ import { callResponse } from "./stubs.ts";
 Deno.test("clear() needs a bound, and records the indexes at which the keys were gone", async () => {
   const { caller, applied } = scripted(callResponse({ deletedCount: 2, applied: { 1: 9 } }));
   await assertRejects(() => clearRange(caller, {}, {}), TypeError, "Cannot clear");
-  assertEquals([await clearRange(caller, "", {}), applied], [{ deletedCount: 2 }, [{ 1: 9 }]]);
+  assertEquals([await clearRange(caller, "a", {}), applied], [{ deletedCount: 2 }, [{ 1: 9 }]]);
 });

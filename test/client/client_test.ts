@@ -128,10 +128,11 @@ Deno.test("getMany() throws if one of its reads fails", async () => {
   await assertRejects(() => kv.getMany(["a", "b"]), PontoonError, "forbidden");
 });
 
-Deno.test("a client that is not strict ignores a misspelled option", async () => {
-  await using kv = await setUp(() => Response.json(EMPTY_PAGE)).open({ tokn: 1 });
-  assertEquals(await kv.count("p", { consistncy: 1 }), 3);
-  kv.atomic().delete("k", { ifRevision: 1 });
+Deno.test("a misspelled option is rejected by default", async () => {
+  const { open } = setUp(() => Response.json(EMPTY_PAGE));
+  await assertRejects(() => open({ tokn: 1 }), TypeError, "it is called token");
+  await using kv = await open();
+  await assertRejects(() => kv.count("p", { consistncy: 1 }), TypeError, "it is called");
 });
 
 Deno.test("a strict client also checks its builders, selectors, locks and transactions", async () => {

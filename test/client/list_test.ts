@@ -33,7 +33,6 @@ Deno.test("a page has 1 to 10,000 entries, and a limit is not negative", () => {
   for (const options of [{ pageSize: 1 }, { pageSize: 10_000 }, { limit: 0 }]) list(options);
   for (const pageSize of [0, 10_001, 1.5]) assertThrows(() => list({ pageSize }), RangeError);
   for (const limit of [-1, NaN]) assertThrows(() => list({ limit }), RangeError);
-  assertThrows(() => list({ timeout: 1 }), TypeError, "timeoutMs");
 });
 
 Deno.test("a list keeps its first watch cursor, and records the indexes of every page", async () => {

@@ -1,17 +1,17 @@
 // Checks which option names are rejected, and the name that the error suggests.
 
 import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
-import { OptionChecker, OPTIONS, rejectForeignNames } from "../../src/client/option_names.ts";
+import { OptionChecker, OPTIONS } from "../../src/client/option_names.ts";
 
 const QUIET = { log() {} };
 const checkOptions = (options, method, strict) =>
-  new OptionChecker(strict, QUIET).accept(options, method);
+  new OptionChecker({ strict, hooks: QUIET }).accept(options, method);
 const inheritStrict = (options, strict) => checkOptions(options, OPTIONS.call, strict);
 
-/** Returns the end of the error message for a strict option `name`, or undefined. */
-function complaint(name, method, value = 1) {
+/** Returns the end of the error message for the option `name`, or undefined. */
+function complaint(name, method, strict = false) {
   try {
-    checkOptions({ strict: true, [name]: value }, method);
+    checkOptions({ strict, [name]: 1 }, method);
   } catch (error) {
     assertInstanceOf(error, TypeError);
     return error.message.replace(`Unknown option "${name}": `, "");
@@ -19,7 +19,7 @@ function complaint(name, method, value = 1) {
 }
 
 Deno.test("a misspelling is one edit away from a name of at least five letters", () => {
-  const check = (name: string) => checkOptions({ [name]: 1 }, OPTIONS.list, true);
+  const check = (name: string) => checkOptions({ [name]: 1 }, OPTIONS.list);
   for (const name of ["limt", "limmit", "lemit", "liimt", "LIMIT", "page_size", "maxstaleness"]) {
     assertThrows(() => check(name), TypeError, "it is called");
   }
@@ -49,10 +49,10 @@ Deno.test("a name without its unit is a misspelling, and a short name only in an
   assertEquals(complaint("keeps", OPTIONS.cache), undefined);
 });
 
-Deno.test("another method's option is an error, and not a misspelling", () => {
-  assertEquals(complaint("windowMs", OPTIONS.atomicDelete), "this method takes ifRevision");
+Deno.test("with strict, another method's option is an error, and not a misspelling", () => {
+  assertEquals(complaint("windowMs", OPTIONS.atomicDelete, true), "this method takes ifRevision");
   const method = { known: new Set(["windowMs"]), unsupported: [] };
-  assertEquals(complaint("window", method), "this method takes windowMs");
+  assertEquals(complaint("window", method, true), "this method takes windowMs");
   checkOptions({ ifRevision: undefined }, OPTIONS.clear, true);
 });
 
@@ -60,30 +60,51 @@ Deno.test("a method's own option is accepted, although it is another store's nam
   assertEquals(complaint("ttl", { known: new Set(["ttl"]), unsupported: [] }), undefined);
 });
 
-Deno.test("with strict, more names of other stores are errors, in any case", () => {
+Deno.test("names of other stores are errors, in any case", () => {
   const cases = {
     NX: "ifRevision, with the value 0",
     if_not_exists: "ifRevision, with the value 0",
     abortSignal: "signal",
     expirationTtl: "ttlMs, in milliseconds",
     PX: "ttlMs",
+    timeout: "timeoutMs",
+    ifMatch: "ifRevision",
   };
   for (const [name, meant] of Object.entries(cases)) {
     assertEquals(complaint(name, OPTIONS.set), `it is called ${meant}`);
-    rejectForeignNames({ [name]: 1 });
   }
 });
 
-Deno.test("a few names of other stores are errors even without strict", () => {
-  const cases = { px: "ttlMs", expireIn: "ttlMs", timeout: "timeoutMs", ifMatch: "ifRevision" };
-  for (const [name, meant] of Object.entries(cases)) {
-    const message = `Unknown option "${name}": it is called ${meant}`;
-    assertThrows(() => rejectForeignNames({ own: 1, [name]: 1 }), TypeError, message);
+Deno.test("another method's option is an error only where it would change the result", () => {
+  const mistakes = {
+    group: "ifRevision ifRevison ttlMs",
+    delete: "prefix delayMs",
+    atomicSet: "idempotencyKey",
+    selector: "limit reverse",
+    watch: "cursor",
+    queue: "delayMs",
+    receive: "visibilityMs",
+    clear: "limit dryRun json",
+  };
+  const harmless = { delete: "ttlMs", read: "limit ttlMs", set: "start json", transact: "ready" };
+  for (const [table, isError] of [[mistakes, true], [harmless, false]]) {
+    for (const [method, names] of Object.entries(table)) {
+      for (const name of names.split(" ")) {
+        assertEquals(complaint(name, OPTIONS[method]) !== undefined, isError, `${method} ${name}`);
+      }
+    }
   }
 });
 
-Deno.test("names are errors only if strict is exactly true", () => {
-  for (const strict of [undefined, false, 1]) checkOptions({ strict, limt: 1 }, OPTIONS.list);
+Deno.test("a call's token is an error if the client would send another one", () => {
+  const checker = new OptionChecker({ token: "own", hooks: QUIET });
+  checker.accept({ token: "own" }, OPTIONS.read);
+  assertThrows(() => checker.accept({ token: "other" }, OPTIONS.read), TypeError, "token");
+  checkOptions({ token: "other" }, OPTIONS.read);
+});
+
+Deno.test("harmless options are errors only if strict is exactly true", () => {
+  for (const strict of [undefined, false, 1]) checkOptions({ strict, limit: 1 }, OPTIONS.read);
 });
 
 Deno.test("options inherit strict unless they have their own", () => {

@@ -1,6 +1,6 @@
-// Tests that no method ignores an argument silently, and that harmless arguments cause no warning.
+// Tests that no method ignores an argument, and that harmless arguments cause no warning.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { splitAddresses } from "../../src/client/calls/addresses.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
@@ -38,23 +38,25 @@ const HABITS = [
   [(kv) => kv.transact(callback, 5000), "timeoutMs"],
   [(kv) => kv.atomic(callback), "no callback"],
   [(kv) => kv.counter("n", { initial: 5 }), "no further argument"],
-  [(kv) => kv.counter("n").reset(5), "one object"],
+  [(kv) => kv.counter("n").reset(5), "{ ifRevision }"],
   [(kv) => kv.queue("q", callback), "receive()"],
   [(kv) => kv.queue("q").send(1, 5000), "{ delayMs }"],
 ];
 
-for (const strict of [false, true]) {
-  Deno.test(`a stray argument warns once with the right spelling (strict: ${strict})`, async () => {
-    for (const [call, advice] of HABITS) {
-      const warnings = await collectWarnings(
-        async (kv) => [await call(kv), await call(kv)],
-        strict,
-      );
-      assertEquals(warnings.length, 1, `${call}: ${warnings}`);
-      assertStringIncludes(warnings[0], advice);
-    }
-  });
-}
+Deno.test("a stray argument throws with the right spelling, and nothing is written", async () => {
+  await using kv = await new FakeCluster().connect();
+  const { revision } = await kv.set("a", 0);
+  for (const [call, advice] of HABITS) {
+    await assertRejects(() => Promise.try(call, kv), TypeError, advice, `${call}`);
+  }
+  assertEquals([await kv.count(), (await kv.get("a")).revision], [1, revision]);
+});
+
+Deno.test("a method that returns a promise rejects it instead of throwing", async () => {
+  await using kv = await new FakeCluster().connect();
+  const calls = [kv.get("a", 1), kv.set("a", 1, 1), kv.delete("a", 1), kv.transact(callback, 1)];
+  await Promise.all(calls.map((call) => assertRejects(() => call, TypeError)));
+});
 
 Deno.test("falsy options and the arguments of map and forEach cause no warning", async () => {
   const warnings = await collectWarnings(async (kv) => {
@@ -70,7 +72,7 @@ Deno.test("falsy options and the arguments of map and forEach cause no warning",
   assertEquals(warnings, []);
 });
 
-Deno.test("another store's option name either throws or warns, but never both", async () => {
+Deno.test("another store's option name throws, and causes no warning", async () => {
   const given = { timeout: 5 };
   for (
     const call of [

@@ -113,29 +113,23 @@ const WRITES = [
 
 Deno.test("without strict, members and typed arrays are stored as JSON.stringify gives them", async () => {
   await using kv = await new FakeCluster().connect();
-  const error = Object.assign(new Error("refused"), { code: "E1" });
-  const members = {
-    mean: NaN,
-    limit: Infinity,
-    error,
-    id: BYTES,
-    seen: new Set([1]),
-    f: [() => {}],
-  };
+  const members = { id: BYTES, at: new Date(0), none: null, empty: {} };
   const typed = [Float32Array.of(0.5, 1.5), Int16Array.of(-1), new Float64Array()];
-  for (const value of [members, error, NaN, [new Map()], { gone: undefined }, ...typed]) {
+  for (const value of [members, { gone: undefined }, ...typed]) {
     for (const write of WRITES) {
       assertEquals(await write(kv, value), JSON.parse(JSON.stringify(value)), String(write));
     }
   }
 });
 
-Deno.test("a value that would be stored as {} as a whole is always rejected", async () => {
+Deno.test("a value of which JSON would lose a part is rejected before anything is sent", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  for (const value of [new Map([[1, 2]]), Promise.resolve(1), new Error("a"), new Secretive()]) {
+  const error = Object.assign(new Error("refused"), { code: "E1" });
+  for (const part of [new Map([[1, 2]]), Promise.resolve(1), error, new Secretive(), Infinity]) {
     for (const write of WRITES) {
-      await assertRejects(() => write(kv, value), TypeError, "would lose");
+      await assertRejects(() => write(kv, part), TypeError, "would lose");
+      await assertRejects(() => write(kv, { a: [part] }), TypeError, "would lose");
     }
   }
   assertEquals(cluster.seen, []);

@@ -1,6 +1,6 @@
 // Checks that every way to write gives `lease`, `keepTtl` and `ifRevision` the same meaning.
 
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { FakeCluster } from "./fake_cluster.ts";
 
 const connect = (options = {}) => new FakeCluster().connect({ timeoutMs: 60_000, ...options });
@@ -54,19 +54,12 @@ const SENDS = {
 
 for (const [name, write] of Object.entries({ ...WRITES, ...SENDS })) {
   Deno.test(`${name} names the right spelling for a lease's ID or promise`, async () => {
-    for (const strict of [false, true]) {
-      const warnings = [];
-      const log = (level, _, { error }) => level === "warn" && warnings.push(error);
-      await using kv = await connect({ strict, hooks: { log } });
-      await using held = await kv.lease("{t}");
-      for (const [lease, advice] of [[held.id, "not its id"], [Promise.resolve(held), "await"]]) {
-        const call = () => write(kv, "{t}a", 1, { lease });
-        if (strict || name.startsWith("tx.")) await assertRejects(call, TypeError, advice);
-        else assertStringIncludes(await call().then(() => warnings.shift()), advice);
-      }
-      await write(kv, "{t}a", 1, { lease: undefined });
-      assertEquals(warnings, []);
+    await using kv = await connect();
+    await using held = await kv.lease("{t}");
+    for (const [lease, advice] of [[held.id, "not its id"], [Promise.resolve(held), "await"]]) {
+      await assertRejects(() => write(kv, "{t}a", 1, { lease }), TypeError, advice);
     }
+    for (const lease of [undefined, false]) await write(kv, "{t}a", 1, { lease });
   });
 }
 
@@ -95,8 +88,8 @@ Deno.test("an atomic operation with too many writes is told the limit", async ()
 });
 
 for (const [name, set] of Object.entries(SETS)) {
-  Deno.test(`${name} honors keepTtl, and rejects two expiries with strict`, async () => {
-    await using kv = await connect({ strict: true });
+  Deno.test(`${name} honors keepTtl, and rejects two expiries`, async () => {
+    await using kv = await connect();
     await kv.set("a", 1, { ttlMs: 600_000 });
     await set(kv, "a", Uint8Array.of(255), { keepTtl: true });
     const { value, ttlMs } = await kv.get("a");
@@ -152,24 +145,35 @@ Deno.test("with strict or a binary content type, a typed array is stored as byte
   }
 });
 
-Deno.test("without strict, ttlMs decides beside keepTtl or a lease, as in version 0.3.0", async () => {
+Deno.test("no write takes a lease beside a TTL", async () => {
   await using kv = await connect();
-  const lease = await kv.lease("{t}");
-  const writes = [
-    (key) => kv.set(key, 2, { ttlMs: 5000, keepTtl: true }),
-    (key) => kv.set(key, 2, { ttlMs: 5000, lease }),
-    (key) => kv.set(key, 2, { ttlMs: 5000, lease, keepTtl: true }),
-    (key) => kv.touch(key, 5000, { lease }),
-    async (key) => (await kv.delete(key), kv.increment(key, 1, { ttlMs: 5000, lease })),
-    (key) => kv.atomic().set(key, 2, { ttlMs: 5000, keepTtl: true }).commit(),
-  ];
-  for (const [i, write] of writes.entries()) {
-    await kv.set(`{t}${i}`, 1, { ttlMs: 600_000 });
-    await write(`{t}${i}`);
+  await using lease = await kv.lease("{t}");
+  for (const write of [SETS["kv.set"], WRITES["kv.increment"], SENDS["queue.send"]]) {
+    await assertRejects(() => write(kv, "{t}a", 1, { lease, ttlMs: 5000 }), TypeError, "both");
   }
-  await lease.release();
-  for (const i of writes.keys()) {
-    const { ttlMs } = await kv.get(`{t}${i}`);
-    assert(ttlMs > 0 && ttlMs <= 5000, `write ${i} left a TTL of ${ttlMs} ms`);
-  }
+  await assertRejects(() => kv.touch("{t}a", 5000, { lease }), TypeError, "both");
+  assertEquals(await kv.count(), 0);
+});
+
+Deno.test("clear deletes nothing for an empty bound or a field that it does not use", async () => {
+  await using kv = await connect();
+  for (const key of ["a", "b"]) await kv.set(key, 1);
+  for (
+    const args of [
+      [""],
+      [new Uint8Array()],
+      [undefined],
+      [{}],
+      [{ prefix: "" }],
+      [{ start: "", end: "b" }],
+      [{ start: "a", end: "" }],
+      [{ start: "a", until: "b" }],
+      [{ all: "false" }],
+      [{ all: true, prefix: "a" }],
+      [{ all: true, except: "a" }],
+      ["a", { preview: true }],
+    ]
+  ) await assertRejects(() => kv.clear(...args), TypeError);
+  assertEquals(await kv.count(), 2);
+  assertEquals(await kv.clear({ all: true }), { deletedCount: 2 });
 });

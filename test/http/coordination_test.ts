@@ -214,8 +214,8 @@ Deno.test("DELETE /keys deletes a range across partitions and requires a range p
   assertEquals(all, { cleared: true, deletedCount: 6 });
   assertEquals((await api.get("/keys?countOnly")).json.count, 3);
   const key = { headers: { "idempotency-key": "k" } };
-  const first = await api.call("DELETE", "/keys?prefix=", key);
-  const second = await api.call("DELETE", "/keys?prefix=", key);
+  const first = await api.call("DELETE", "/keys?all=true", key);
+  const second = await api.call("DELETE", "/keys?all=true", key);
   assertEquals([first.json.deletedCount, second.headers.get("pontoon-replayed")], [3, "true"]);
   assertEquals((await api.call("DELETE", "/keys?prefix=a&end=a")).json.deletedCount, 0);
   // If another partition has started deleting, one rejection makes the overall outcome unknown.

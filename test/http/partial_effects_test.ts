@@ -23,7 +23,7 @@ Deno.test("a range deletion reports outcome none only if no partition may have s
       const api = new Api();
       api.node.clear = (partition) =>
         Promise.resolve(STEPS[partition === PARTITION ? first : second](partition));
-      const { status, json } = await api.call("DELETE", "/keys?prefix=");
+      const { status, json } = await api.call("DELETE", "/keys?all=true");
       const hasEffect = [first, second].some((step) => step === "cleared" || step === "lost");
       assertEquals(
         [json.outcome, status === 504],

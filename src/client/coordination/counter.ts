@@ -34,7 +34,7 @@ export class Counter {
 
   /** Resets the counter to 0 by deleting its key. */
   async reset(options: WriteOptions = {}): Promise<void> {
-    options = this.#checker.dropStray(options, OPTIONS.clear, arguments[1]);
+    options = this.#checker.dropStray(options, OPTIONS.delete, arguments[1]);
     await this.#kv.delete(this.key, options);
   }
 }

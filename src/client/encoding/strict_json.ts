@@ -1,7 +1,7 @@
-// `JSON.stringify` that throws instead of losing content. By default, it rejects only a value that
-// would be stored as `{}` as a whole, such as a Map or a Promise. With `strict`, it rejects any
-// loss at any depth, such as NaN. An object with `toJSON`, such as a date, defines its own JSON
-// form. Members that are undefined or methods are omitted as usual.
+// `JSON.stringify` that throws instead of losing content at any depth, such as NaN or a Map. An
+// object with `toJSON`, such as a date, defines its own JSON form. Members that are undefined or
+// methods are omitted as usual. A typed array becomes an object of its numbers, which `strict`
+// rejects.
 
 import { typeTag } from "./bytes.ts";
 
@@ -22,7 +22,7 @@ export function encodeJson(value: unknown, strict?: boolean): string {
   if (json === undefined) {
     throw new TypeError(`Cannot store a value that is not JSON-serializable: got ${typeof value}`);
   }
-  const loss = strict === true ? findLoss(value) : json === "{}" ? findTotalLoss(value) : undefined;
+  const loss = findLoss(value, strict === true);
   if (loss === undefined) return json;
   const path = loss.path.length === 0 ? "" : ` at "${loss.path.reverse().join(".")}"`;
   throw new TypeError(
@@ -30,47 +30,46 @@ export function encodeJson(value: unknown, strict?: boolean): string {
   );
 }
 
-/** Throws `TypeError` if a caller's value, which the SDK wraps in an object, would become `{}`. */
-export function checkWrappedValue(value: unknown): void {
-  if (findTotalLoss(value) !== undefined) encodeJson(value);
+function findLoss(value: unknown, isStrict: boolean): Loss | undefined {
+  if (typeof value !== "object" || typeof (value as Date | null)?.toJSON !== "function") {
+    return findLossWithin(value, isStrict);
+  }
+  // A date or a Buffer is complete in its JSON form, which is expensive to build again.
+  if (value instanceof Date || ArrayBuffer.isView(value)) return undefined;
+  return findLossWithin((value as Date).toJSON(), isStrict);
 }
 
-/** Finds a loss in the value itself, and ignores its members. */
-function findTotalLoss(value: unknown): Loss | undefined {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
-  if (typeof (value as Date).toJSON === "function") return undefined;
-  // An empty typed array has no content to lose.
-  if (ArrayBuffer.isView(value) && value.byteLength === 0) return undefined;
-  return findHiddenContent(value, Object.keys(value).length);
-}
-
-function findHiddenContent(value: object, memberCount: number): Loss | undefined {
-  if (Object.getPrototypeOf(value) === Object.prototype) return undefined;
-  if (!hasHiddenContent(value, memberCount)) return undefined;
-  return { what: `an instance of ${value.constructor?.name || typeTag(value)}`, path: [] };
-}
-
-function findLoss(value: unknown): Loss | undefined {
+/** Works like `findLoss`, but ignores the value's own `toJSON`. */
+function findLossWithin(value: unknown, isStrict: boolean): Loss | undefined {
   if (typeof value !== "object") {
     const isLost = typeof value === "number" ? !Number.isFinite(value) : typeof value === "symbol";
     return isLost ? { what: String(value), path: [] } : undefined;
   }
-  if (value === null || typeof (value as Date).toJSON === "function") return undefined;
-  if (Array.isArray(value)) {
-    for (let i = 0; i < value.length; i++) {
-      const loss = typeof value[i] === "function"
-        ? { what: "a function", path: [] }
-        : findLoss(value[i]);
-      if (loss !== undefined) return within(i, loss);
+  if (value === null) return undefined;
+  if (Array.isArray(value)) return findLostElement(value, isStrict);
+  if (Object.getPrototypeOf(value) !== Object.prototype) {
+    if (!isStrict && ArrayBuffer.isView(value) && "length" in value) {
+      return findLostElement(value as Float64Array, isStrict);
     }
-    return undefined;
+    if (hasHiddenContent(value)) {
+      return { what: `an instance of ${value.constructor?.name || typeTag(value)}`, path: [] };
+    }
   }
-  const names = Object.keys(value);
-  const hidden = findHiddenContent(value, names.length);
-  if (hidden !== undefined) return hidden;
-  for (const name of names) {
-    const loss = findLoss((value as Record<string, unknown>)[name]);
+  // Every write of JSON runs this loop, and `for…in` allocates no array of names.
+  for (const name in value) {
+    if (!Object.prototype.hasOwnProperty.call(value, name)) continue;
+    const loss = findLoss((value as Record<string, unknown>)[name], isStrict);
     if (loss !== undefined) return within(name, loss);
+  }
+  return undefined;
+}
+
+function findLostElement(elements: ArrayLike<unknown>, isStrict: boolean): Loss | undefined {
+  for (let i = 0; i < elements.length; i++) {
+    const loss = typeof elements[i] === "function"
+      ? { what: "a function", path: [] }
+      : findLoss(elements[i], isStrict);
+    if (loss !== undefined) return within(i, loss);
   }
   return undefined;
 }
@@ -81,7 +80,8 @@ function within(name: string | number, loss: Loss): Loss {
 }
 
 /** Returns whether an instance has content that its enumerable members do not represent. */
-function hasHiddenContent(value: object, memberCount: number): boolean {
+function hasHiddenContent(value: object): boolean {
+  const memberCount = Object.keys(value).length;
   const tag = typeTag(value);
   if (BOXED.has(tag)) return false;
   if (tag !== "Object") {

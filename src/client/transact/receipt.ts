@@ -6,7 +6,6 @@ import type { CallExecutor } from "../calls/call_executor.ts";
 import { ALL_KEYS } from "../calls/key_access.ts";
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
-import { checkWrappedValue } from "../encoding/strict_json.ts";
 import { permanentError, PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
 import { TRANSACT_OPERATIONS_MAX } from "../limits.ts";
@@ -95,7 +94,6 @@ export function writeReceipt(
   if (tx.writes.get(name)) {
     throw new TypeError(`Cannot write ${key}: it is the idempotency key; ${ADVICE}`);
   }
-  checkWrappedValue(result);
   const written = new Map(
     tx.writes.keys.map((writtenKey) => [routing.partitionOf(writtenKey), writtenKey]),
   );

@@ -104,9 +104,12 @@ const clear: RouteDescription = {
     "The deletion is incremental and not atomic: readers may see a partly deleted range. Keys " +
     "written after the request was accepted are not deleted. The response is sent on completion, " +
     "and a deletion that has started continues if the client disconnects. At least one parameter " +
-    "is required; an empty prefix selects all keys.",
+    "is required, and no bound may be empty.",
   request: {
-    query: z.object(Range),
+    query: z.object({
+      ...Range,
+      all: z.boolean().optional().describe("Whether to delete every key. It excludes the bounds."),
+    }),
     headers: KeyedHeaders,
   },
   responses: {

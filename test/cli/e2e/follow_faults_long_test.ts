@@ -82,7 +82,7 @@ Deno.test("follow", async (t) => {
   /** Runs a test that starts with an empty target. */
   const step = (name: string, test: () => Promise<void>) =>
     t.step(name, async () => {
-      await target.kv.clear({ prefix: "" });
+      await target.kv.clear({ all: true });
       await Deno.remove(file).catch(() => {});
       await test();
     });
@@ -166,7 +166,7 @@ Deno.test("follow", async (t) => {
     await catchUp();
     assertSameContents(await readContents(target), await readContents(source));
 
-    await target.kv.clear({ prefix: "" });
+    await target.kv.clear({ all: true });
     await Deno.remove(file);
     await catchUp();
     await source.redis.call("LPOP", "list");
@@ -249,7 +249,7 @@ Deno.test("follow", async (t) => {
       assertEquals(code, 4);
       assertMatch(err, /is now cluster \w+, not other/);
     }
-    await target.kv.clear({ prefix: "" });
+    await target.kv.clear({ all: true });
     assertEquals((await run([...follow, "--finish"])).code, 4);
     assertMatch(await catchUp(), /copying again/);
     await finish();

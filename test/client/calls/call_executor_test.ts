@@ -461,7 +461,6 @@ Deno.test("a deadline needs valid options", () => {
   const { caller } = setUp([]);
   assertEquals([{}, { timeoutMs: 7 }].map((one) => caller.computeDeadline(one, 5)), [200_005, 12]);
   assertThrows(() => caller.computeDeadline({ timeoutMs: 0 }), RangeError);
-  assertThrows(() => caller.computeDeadline({ timeout: 1, strict: false }), TypeError, "timeoutMs");
 });
 
 Deno.test("a hedged read asks one other usable replica after the delay", async () => {

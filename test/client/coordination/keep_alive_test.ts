@@ -19,10 +19,6 @@ Deno.test("a TTL defaults to 10 s and is at least 500 ms", () => {
   for (const ttlMs of [499, NaN]) assertThrows(() => checkedTtlMs({ ttlMs }), RangeError);
 });
 
-Deno.test("a foreign name of the TTL is rejected", () => {
-  assertThrows(() => checkedTtlMs({ ttl: 5 }), TypeError, "it is called ttlMs");
-});
-
 Deno.test("the expiry is counted from when the renewal was sent, less the clock error", async () => {
   using time = new VirtualTime();
   const renewal = Promise.withResolvers();

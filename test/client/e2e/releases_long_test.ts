@@ -86,7 +86,7 @@ for (const { version, commit: name } of PEER_RELEASES) {
       assertEquals(await program(kv), EXPECTED, "this SDK, the release's cluster");
       await passLock(kv, kv);
       await using current = await connect(now.nodes[0].http);
-      await current.clear("");
+      await current.clear({ all: true });
       const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
       await using earlier = await sdk.connect(now.nodes[0].http);
       assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");

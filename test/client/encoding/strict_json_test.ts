@@ -1,7 +1,7 @@
 // Checks which values are rejected because JSON would lose their content.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { checkWrappedValue, encodeJson } from "../../../src/client/encoding/strict_json.ts";
+import { encodeJson } from "../../../src/client/encoding/strict_json.ts";
 
 class Empty {
   method() {}
@@ -14,7 +14,7 @@ class Iterable {
 const tagged = (tag, members) =>
   Object.assign(Object.create({ [Symbol.toStringTag]: tag }), members);
 
-Deno.test("a strict encoding names the part that JSON would lose", () => {
+Deno.test("an encoding names the part that JSON would lose", () => {
   class Hidden {
     get secret() {
       return 1;
@@ -27,7 +27,7 @@ Deno.test("a strict encoding names the part that JSON would lose", () => {
     [new Hidden(), "an instance of Hidden:"],
     [Object.assign(new Error(), { code: 1 }), "an instance of Error:"],
   ] as const;
-  for (const [value, part] of lossy) assertThrows(() => encodeJson(value, true), TypeError, part);
+  for (const [value, part] of lossy) assertThrows(() => encodeJson(value), TypeError, part);
   const kept = [Object(1), null, new (class {})(), Object.assign(new Hidden(), { a: 1 })];
   assertEquals(encodeJson(kept, true), '[1,null,{},{"a":1}]');
   assertEquals(encodeJson(new Float32Array(0)), "{}");
@@ -39,15 +39,17 @@ Deno.test("a value without a JSON form is rejected", () => {
   }
 });
 
-Deno.test("without strict, only a value that is lost as a whole is rejected", () => {
-  for (const value of [new Map(), new Iterable(), /a/, new DataView(new ArrayBuffer(1))]) {
-    assertThrows(() => encodeJson(value), TypeError, "JSON would lose");
-    assertThrows(() => checkWrappedValue(value), TypeError, "JSON would lose");
+Deno.test("a loss is rejected at any depth, also in the result of toJSON", () => {
+  const views = [new DataView(new ArrayBuffer(1)), new ArrayBuffer(1), Float32Array.of(NaN)];
+  const wrapped = { toJSON: () => ({ a: new Set([1]) }) };
+  for (const part of [new Map(), new Iterable(), /a/, NaN, wrapped, ...views]) {
+    for (const value of [part, [part], { a: { b: part } }]) {
+      assertThrows(() => encodeJson(value), TypeError, "JSON would lose");
+    }
   }
   const kept = [
-    [{ a: new Map() }, '{"a":{}}'],
-    [[NaN], "[null]"],
-    [Object.assign(new Map(), { a: 1 }), '{"a":1}'],
+    [{ a: Uint8Array.of(7) }, '{"a":{"0":7}}'],
+    [Object.create({ inherited: NaN }), "{}"],
     [Object.assign(new Map(), { toJSON: () => ({}) }), "{}"],
     [new Empty(), "{}"],
     [Object.create(null), "{}"],
@@ -56,10 +58,8 @@ Deno.test("without strict, only a value that is lost as a whole is rejected", ()
     [null, "null"],
     ["", '""'],
   ];
-  for (const [value, json] of kept) {
-    assertEquals(encodeJson(value), json);
-    checkWrappedValue(value);
-  }
+  for (const [value, json] of kept) assertEquals(encodeJson(value), json);
+  assertThrows(() => encodeJson({ a: Uint8Array.of(7) }, true), TypeError, "Uint8Array");
 });
 
 Deno.test("an object that only claims to have no bytes is not an empty typed array", () => {
@@ -67,11 +67,11 @@ Deno.test("an object that only claims to have no bytes is not an empty typed arr
   assertThrows(() => encodeJson(value), TypeError, "an instance of Map");
 });
 
-Deno.test("with strict, members do not excuse an iterable, an error or a promise", () => {
+Deno.test("members do not excuse an iterable, an error or a promise", () => {
   const withMember = (value) => Object.assign(value, { a: 1 });
   for (const value of [new Set(), new Error(), Promise.resolve()].map(withMember)) {
     assertThrows(
-      () => encodeJson(value, true),
+      () => encodeJson(value),
       TypeError,
       `instance of ${value.constructor.name}:`,
     );

@@ -11,7 +11,7 @@ const OLD_COUNT = 1_000_000;
 const DELETIONS = {
   FLUSHALL: ({ admin }) => admin.call("FLUSHALL"),
   FLUSHDB: ({ admin }) => admin.call("FLUSHDB"),
-  "kv.clear": ({ kv }) => kv.clear({ prefix: "" }),
+  "kv.clear": ({ kv }) => kv.clear({ all: true }),
 };
 
 /** Each writer has commands that store old data, and commands that it then repeats. */

@@ -278,6 +278,7 @@ export function listMalformedRequests(key: string, cutAt: number): HttpRequest[]
     { method: "DELETE", path: `${path}?force=true` },
     { method: "DELETE", path: `/keys?${range}&limit=1` },
     { method: "DELETE", path: "/keys" },
+    { method: "DELETE", path: "/keys?prefix=" },
     ...["limit=0", "cursor=x", "countOnly&keysOnly", "reverse=2", "maxStaleness=1", "snapshot=x"]
       .map((query) => ({ method: "GET", path: `/keys?${range}&${query}` })),
     ...["after=x", "key=a", "until=later", "keysOnly", "name=*"]

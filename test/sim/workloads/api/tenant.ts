@@ -57,7 +57,10 @@ export class Tenant {
     const bounds = `start=${random.pick(BOUNDS)}&end=${random.pick(BOUNDS.slice(1))}`;
     await this.#send(random.pick(["GET", "PUT", "DELETE"]), `/key/${key}`);
     await this.#send("GET", `/keys?${bounds}`);
-    await this.#send("DELETE", `/keys?prefix=${random.pick(["", "in", "ex-", "out-"])}`);
+    await this.#send(
+      "DELETE",
+      `/keys?${random.pick(["all=true", "prefix=in", "prefix=ex-", "prefix=out-"])}`,
+    );
     await this.#transact(key);
     for (const query of ["/keys?prefix=in-own/&limit=1", "/keys?prefix=in-own/&limit=1&reverse"]) {
       const { cursor, watchCursor } = JSON.parse(await this.#send("GET", query));

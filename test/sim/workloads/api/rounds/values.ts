@@ -102,7 +102,7 @@ export async function checkValues(round: Round): Promise<void> {
   const names = [...new Set([1, 2, 3, 4].map(() => prefix + random.pick(SUFFIXES)))].sort();
   const [keys, samples] = [names.map(toKey), names.map(() => drawSample(random))];
   const lossy = random.pick([new Map([[1, 2]]), [1n], "\ud800", undefined]);
-  await assertRejects(() => kv.set(keys[0], { a: new Set([1]) }, { strict: true }), TypeError);
+  await assertRejects(() => kv.set(keys[0], { a: new Set([1]) }), TypeError);
   await assertRejects(async () => await kv.set(keys[0], lossy), TypeError);
   const { cursor: after } = await kv.changes({ prefix });
   const revisions: number[] = [];

@@ -84,6 +84,16 @@ export function parseTtlMs(document: OperationJson): number | undefined {
   return ttl * 1000;
 }
 
+/** Least `expiresAt`, which is in 1973. A time in seconds is far below it. */
+const EXPIRES_AT_MIN = 1e11;
+
+/** Parses `expiresAt`, if present. Throws `TypeError`. */
+export function parseExpiresAt(document: OperationJson): number | undefined {
+  const expiresAt = readField(document, "expiresAt", "number");
+  if (expiresAt === undefined || expiresAt >= EXPIRES_AT_MIN) return expiresAt;
+  throw new TypeError(`expiresAt must be a Unix time in milliseconds: got ${expiresAt}`);
+}
+
 /** Parses `part` and `more`. Returns undefined for a complete value. Throws `TypeError`. */
 export function parsePart(
   { members: { part, more } }: OperationJson,

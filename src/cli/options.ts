@@ -40,3 +40,11 @@ export function addRangeOptions(command: Command): void {
     .option("--start <key>", "start of the range, inclusive")
     .option("--end <key>", "end of the range, exclusive");
 }
+
+/** Returns the option that decides whether the time since a backup or an export counts. */
+export function createExpiryOption(): Option {
+  return new Option(
+    "--expiry <clock>",
+    "wall-clock: keys expire when they would have; restore-point: TTLs resume where they were",
+  ).choices(["wall-clock", "restore-point"]).default("wall-clock");
+}

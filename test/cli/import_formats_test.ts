@@ -20,11 +20,11 @@ const etcd = (kvs, rest = {}) =>
 async function read(input, options = {}) {
   const { isNdjson, stream } = await sniffNdjson(streamOf(input));
   assertEquals(isNdjson, false);
-  const { records: list, warnings } = await readDocument(stream, options);
+  const { records: list, warnings, losses = [] } = await readDocument(stream, options);
   const records = [...list()];
   const text = (one) => typeof one === "string" ? one : Buffer.from(one).toString("latin1");
   const pairs = records.map(({ key, value }) => [text(key), text(value)]);
-  return { pairs, records, warnings: warnings.join("\n") };
+  return { pairs, records, warnings: warnings.join("\n"), losses: losses.join("\n") };
 }
 
 Deno.test("CSV is read with any common delimiter, line ending, encoding and column order", async () => {
@@ -62,24 +62,48 @@ Deno.test("a JSON object keeps strings as text and other values as their exact s
 });
 
 Deno.test("etcd and Consul exports keep their bytes, and name what is not kept", async () => {
-  const fromEtcd = await read(etcd([
-    { key: base64("\xff\0"), value: base64("\x80"), mod_revision: 2 },
-    { key: base64("leased"), lease: 7587869753155676000 },
-  ]));
+  const fromEtcd = await read(
+    etcd([
+      { key: base64("\xff\0"), value: base64("\x80"), mod_revision: 2 },
+      { key: base64("leased"), lease: 7587869753155676000 },
+    ]),
+    { leasedKeys: "keep" },
+  );
   assertEquals(fromEtcd.pairs, [["\xff\0", "\x80"], ["leased", ""]]);
-  assertMatch(fromEtcd.warnings, /1 key is among those that had an etcd lease.*: leased/);
   const entries = [
     { key: "a/", flags: 0, value: "" },
     { key: "a/b", flags: 4, value: base64("x") },
   ];
   const fromConsul = await read(JSON.stringify(entries, null, "\t"));
   assertEquals(fromConsul.pairs, [["a/", ""], ["a/b", "x"]]);
-  assertMatch(fromConsul.warnings, /1 key is among those that had Consul flags.*: a\/b/);
+  assertMatch(fromConsul.losses, /1 key is among those that had Consul flags.*: a\/b/);
 });
 
-Deno.test("a key that a Consul session holds is named", async () => {
-  const entry = { Key: "leader", Flags: 0, Value: base64("n1"), Session: "4ca8e74b", LockIndex: 1 };
-  assertMatch((await read(JSON.stringify([entry]))).warnings, /Consul session.*: leader/);
+Deno.test("the keys of a lease or a session are refused, unless they are to be skipped", async () => {
+  const value = base64("n1");
+  const inputs = [
+    etcd([{ key: base64("a"), value }, { key: base64("leader"), value, lease: 7 }]),
+    JSON.stringify([
+      { Key: "a", Flags: 0, Value: value },
+      { Key: "leader", Flags: 9, Value: value, Session: "4ca8e74b", LockIndex: 1 },
+    ]),
+  ];
+  for (const input of inputs) {
+    await assertRejects(() => read(input), Error, "leader. Pass --leased-keys");
+    const { pairs, warnings, losses } = await read(input, { leasedKeys: "skip" });
+    assertEquals([pairs, losses], [[["a", "n1"]], ""]);
+    assertMatch(warnings, /were skipped: leader/);
+  }
+});
+
+Deno.test("a table of DUMP payloads is refused, whichever columns are named", async () => {
+  const row = `6b;00c02a0b00${"5e".repeat(8)};-1`;
+  const columns = { keyColumn: "1", valueColumn: "2" };
+  for (const [input, options] of [[row, {}], [row, columns], [`key;value;pttl\n${row}`, {}]]) {
+    await assertRejects(() => read(input, options), Error, "DUMP payloads in hexadecimal");
+  }
+  assertEquals((await read(row, { ...columns, format: "csv" })).pairs.length, 1);
+  assertEquals((await read(`key,value\nsum,${"0a".repeat(32)}`)).pairs.length, 1);
 });
 
 largeTest("CSV rows and line numbers are right across the chunks of a large file", async () => {

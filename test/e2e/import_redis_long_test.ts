@@ -197,7 +197,7 @@ for (const announces of [true, false]) {
   );
 }
 
-Deno.test("a full Redis is copied, and what cannot be used is named", { ignore }, async () => {
+Deno.test("a full Redis is copied, with its functions", { ignore }, async () => {
   await using source = await startRedis();
   const { client, port } = source;
   await client.pfadd("visitors", "a");
@@ -207,7 +207,7 @@ Deno.test("a full Redis is copied, and what cannot be used is named", { ignore }
   await client.config("SET", "maxmemory", 1);
   const { code, err } = await importFrom(`127.0.0.1:${port}`);
   assertEquals(code, 0, err);
-  assertMatch(err, /functions are not copied: shop/);
+  assertEquals(await target.call("FCALL", "f", 0), 1);
   assertEquals(await target.pfcount("visitors"), 1);
   assertEquals([await target.lpop("queue"), await target.llen("queue")], ["0", 49_999]);
 });
@@ -249,4 +249,28 @@ Deno.test("keys that change between the passes keep a consistent state", { ignor
     ["retyped", '["m"]'.length, false],
   ]);
   assertEquals(losses, [[LOSSES.fieldExpiry, "h"]]);
+});
+
+Deno.test("the password can come from REDISCLI_AUTH, and unreadable functions are a loss", {
+  ignore,
+}, async () => {
+  await using source = await startRedis();
+  const { client, port } = source;
+  await client.call(
+    "FUNCTION",
+    "LOAD",
+    "#!lua name=own\nredis.register_function('g', function() return 1 end)",
+  );
+  await client.call("ACL", "SETUSER", "reader", "on", ">sécret", "~*", "+@all", "-function");
+  await client.set("by-reader", "v");
+  const args = [
+    "import",
+    "--redis",
+    `redis://reader@127.0.0.1:${port}`,
+    "-e",
+    cluster.nodes[0].http,
+  ];
+  const { code, err } = await run(args, { env: { REDISCLI_AUTH: "sécret" } });
+  assertEquals([code, await target.get("by-reader")], [1, "v"]);
+  assertMatch(err, /functions were not copied: NOPERM/);
 });

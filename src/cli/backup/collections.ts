@@ -23,6 +23,7 @@ import { COLLECTION_MARKER, isCollectionMarker } from "../../store/value.ts";
 import {
   AS_RECORDED,
   chooseExpiry,
+  computeTtlMs,
   type ExpiryPolicy,
   type RestoredExpiry,
 } from "./restored_expiry.ts";
@@ -42,11 +43,15 @@ export interface LongValue extends RestoredKey {
   readonly lists: Lists;
 }
 
-/** Returns the large collections that are to be restored. `onEdit` gets every edit. */
+/**
+ * Returns the large collections that are to be restored. `onEdit` gets every edit, and `passed` the
+ * keys that have expired since the restore point.
+ */
 export function findCollections(
   targetState: TargetState,
   policy: ExpiryPolicy,
   onEdit?: (id: string, edits: Uint8Array) => void,
+  passed?: Set<string>,
 ): FoundCollection[] {
   const ids = new Map<string, string>();
   const found = new Map<string, FoundCollection>();
@@ -67,6 +72,7 @@ export function findCollections(
       for (const write of readWrites(block)) {
         const { key, value, contentType = "" } = write;
         found.delete(key);
+        passed?.delete(key);
         if (!isCollectionMarker(value)) {
           ids.delete(key);
           continue;
@@ -77,8 +83,9 @@ export function findCollections(
         // A dump has no chunks of an empty collection.
         else if (type === BlockType.Records && !ids.has(key)) ids.set(key, String(count++));
         const expiry = chooseExpiry(write, restorePoint, policy);
-        if (expiry === undefined) continue;
-        found.set(key, { id: ids.get(key)!, key, contentType, ...expiry });
+        if (expiry !== undefined) {
+          found.set(key, { id: ids.get(key)!, key, contentType, ...expiry });
+        } else if (computeTtlMs(write, restorePoint)! > 0) passed?.add(key);
       }
     }
   }

@@ -1,8 +1,8 @@
 // The rule that gives each restored key its expiry.
 //
-//                       default                  restore-point            wall-clock
-//   relative TTL        from the restore point   from the restore point   less the backup's age
-//   absolute deadline   unchanged                from the restore point   unchanged
+//                       wall-clock (default)     restore-point
+//   relative TTL        less the backup's age    from the restore point
+//   absolute deadline   unchanged                from the restore point
 
 import { TTL_MS_MAX } from "../../base/limits.ts";
 import type { WatchEvent } from "../../store/types.ts";
@@ -12,7 +12,7 @@ export type ExpiryMode = "restore-point" | "wall-clock";
 
 export interface ExpiryPolicy {
   /** The value of `--expiry`. */
-  readonly mode: ExpiryMode | undefined;
+  readonly mode: ExpiryMode;
   /** Unix time that decides which keys have expired. It is fixed, so that all passes agree. */
   readonly startMs: number;
 }
@@ -55,7 +55,7 @@ export function chooseExpiry(
   const wallDeadlineMs = mode === "restore-point" ? undefined : write.wallDeadlineMs;
   if (wallDeadlineMs === undefined) {
     if (ttlMs <= 0) return undefined;
-    if (mode !== "wall-clock") return { ttlMs };
+    if (mode === "restore-point") return { ttlMs };
   }
   const endMs = wallDeadlineMs ?? restorePoint.timeMs - restorePoint.wallOffsetMs + ttlMs;
   if (endMs <= startMs) return undefined;

@@ -79,7 +79,7 @@ export class RestoredKeys {
    * backup that does not mark leased keys loses them in this way once their lease is renewed.
    */
   overdueCount = 0;
-  /** Number of plain values that `values` has left out, because they have expired since. */
+  /** Number of keys that `values` has left out, because they have expired since. */
   passedCount = 0;
   /** The related prefixes under which `values` has left out a key. */
   readonly omittedPrefixes = new Set<string>();
@@ -180,7 +180,9 @@ export class RestoredKeys {
 
   collections(): LongValue[] {
     // A TTL by the wall clock has shrunk while the other keys were written.
-    const found = findCollections(this.targetState, this.#policy);
+    const passed = new Set<string>();
+    const found = findCollections(this.targetState, this.#policy, undefined, passed);
+    for (const key of passed) if (key.startsWith(this.#selection.prefix)) this.passedCount++;
     return replayCollections(this.targetState, found.flatMap((one) => this.#select(one)));
   }
 

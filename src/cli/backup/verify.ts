@@ -70,8 +70,8 @@ async function verifyFile(
   const isFound = (wanted: Content) => JSON.stringify(found) === JSON.stringify(wanted);
   if (isFound(content)) return context.note("kv: the cluster matches the backup");
   const hasLastingKeys = found.lasting.hash === content.lasting.hash;
-  // A restore leaves out the keys whose absolute deadlines have passed.
-  const policy = { mode: undefined, startMs };
+  // A restore leaves out the keys that have expired since.
+  const policy = { mode: "wall-clock", startMs } as const;
   const computeUnexpired = () => new RestoredKeys(targetState, undefined, policy).computeContent();
   if (hasLastingKeys && isFound(computeUnexpired())) {
     return context.note("kv: the cluster matches the backup, apart from keys that have expired");

@@ -5,7 +5,9 @@ import type { Context, Run } from "../context.ts";
 import { usage } from "../exit.ts";
 import { importKeys, type ImportOptions } from "../import/import.ts";
 import { importFromRedis, type RedisImportOptions } from "../import/import_redis.ts";
-import { IMPORT_FORMATS } from "../import/records.ts";
+import { LONG_TTL_MEANINGS } from "../import/imported_expiry.ts";
+import { IMPORT_FORMATS, LEASED_KEY_ACTIONS } from "../import/records.ts";
+import { createExpiryOption } from "../options.ts";
 
 export function addImportCommand(program: Command, run: Run): void {
   program.command("import").argument("[file]", '"-" is standard input', "-")
@@ -20,6 +22,16 @@ export function addImportCommand(program: Command, run: Run): void {
     .option("--key-column <column>", "CSV: its name, or its number if there is no header [key]")
     .option("--value-column <column>", "CSV: its name, or its number if there is no header [value]")
     .option("--if-absent", "skip keys that already exist")
+    .addOption(createExpiryOption())
+    .option("--allow-incomplete", "accept an export that is truncated, filtered or inconsistent")
+    .addOption(
+      new Option("--long-ttls <meaning>", "how to read a TTL that looks like a Unix time")
+        .choices(LONG_TTL_MEANINGS),
+    )
+    .addOption(
+      new Option("--leased-keys <action>", "etcd, Consul: skip leased keys, or keep them forever")
+        .choices(LEASED_KEY_ACTIONS),
+    )
     .option(
       "--redis <host:port>",
       "import from a running Redis server or cluster; also redis[s]://USER@HOST:PORT/DB",
@@ -27,7 +39,7 @@ export function addImportCommand(program: Command, run: Run): void {
     .option("--redis-ca <file>", "with rediss://: the certificate authority to trust")
     .option("--redis-cert <file>", "with rediss://: the client certificate")
     .option("--redis-key <file>", "with rediss://: the client certificate's key")
-    .option("--match <pattern>", "with --redis: only keys that match, as in SCAN")
+    .option("--match <pattern>", "with --redis: only keys that match, as in SCAN, and no functions")
     .option("--resume", "continue an interrupted import of this NDJSON file")
     .option("--deno-kv <file>", "import a local Deno KV file into a database for Deno.openKv()")
     .option("--database <name>", "with --deno-kv: target database name [default]")
@@ -40,9 +52,9 @@ export function addImportCommand(program: Command, run: Run): void {
     .addHelpText(
       "after",
       `
-If two lines have the same key, the later line wins. Keys get the TTL that remained when they were
-exported. Repeating an import changes only revisions. Progress is saved in FILE.imported until the
-import completes.
+If two lines have the same key, the later line wins. Exported keys that have expired since are left
+out. Repeating an import changes only revisions. Progress is saved in FILE.imported until the import
+completes.
 
 A line needs a key and a value, which is a string or any other JSON. "ttl" is in seconds:
 

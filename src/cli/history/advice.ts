@@ -208,6 +208,7 @@ export function adviseCopy(
     ...listSourceFlags(context, request),
     "--at": formatTime(beforeMs),
     "--unfinished": request.source.isUnfinished,
+    "--expiry": "restore-point",
     "--key64": key64,
     "--prefix": words[0],
     "--to-prefix": words[1],

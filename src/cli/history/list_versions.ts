@@ -21,26 +21,15 @@ const LISTED_CHANGES_MAX = 100;
 const ADVISED_CHANGES_MAX = 3;
 
 export async function listVersions(context: Context, request: Request): Promise<void> {
-  const { source, selection, sinceMs } = request;
+  const { source, selection } = request;
   using scan = new Scan(context, source.recent);
   const listing = new Listing(context, request, () => scan.clear());
-  const add = (version: Version, change?: MassChange) => {
-    addLeadingGap();
-    listing.add(version, change);
-  };
+  const add = (version: Version, change?: MassChange) => listing.add(version, change);
   const detector = selection.isPrefix ? new MassChangeDetector(selection.text, add) : undefined;
   const reader = new VersionReader(selection, detector ?? { add });
-  let lacksLeadingGap = selection.isPrefix;
-  // A key's first row is its value before the backups, but a prefix has only changes.
-  const addLeadingGap = () => {
-    const { startMs = sinceMs } = reader;
-    if (lacksLeadingGap && startMs > sinceMs) listing.add(createGap(sinceMs, startMs));
-    lacksLeadingGap = false;
-  };
   const isLive = await scan.feed(reader, source.recent);
   if (context.io.out.isClosed) return;
   detector?.flush();
-  addLeadingGap();
   const { startMs, knownMs } = reader;
   if (!isLive) listing.add(createGap(knownMs, Math.max(Date.now(), knownMs ?? 0)));
   const coverage = { knownMs, isLive, isDamaged: scan.problems.size > 0 || source.hasUnreadable };

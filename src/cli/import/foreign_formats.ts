@@ -60,6 +60,20 @@ export function describeText(text: string): string | undefined {
   return TEXTS.find(([pattern]) => pattern.test(head))?.[1];
 }
 
+/** Returns whether a cell is a `DUMP` payload: a type, the value, the RDB version and a checksum. */
+function isHexadecimalDump(cell: string): boolean {
+  return cell.length % 2 === 0 && /^[01][\da-f]{23,}$/i.test(cell) &&
+    /^0[6-9a-f]00/i.test(cell.slice(-20));
+}
+
+/** Works like `describeText`, for a table whose values are unusable as text. */
+export function describeTable(text: string): string | undefined {
+  const cells = text.trimStart().split(/[\r\n]+/, 2).flatMap((line) => line.split(/[,;\t|"]/));
+  if (!cells.some((cell) => isHexadecimalDump(cell.trim()))) return undefined;
+  return `a table of Redis DUMP payloads in hexadecimal: ${FROM_REDIS}, or pass --format csv to ` +
+    "store its digits as text";
+}
+
 /** Works like `describeText`, for the fields of a JSON object. */
 export function describeDocument(members: Readonly<Record<string, unknown>>): string | undefined {
   return DOCUMENTS.find(([fields]) =>

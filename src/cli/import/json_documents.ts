@@ -9,20 +9,21 @@ import { errorMessage } from "../exit.ts";
 import { decodeBase64, preferText } from "../format.ts";
 import { describeDocument } from "./foreign_formats.ts";
 import { KeyTally } from "./key_tally.ts";
-import type { ImportFormat, ImportRecord, ParsedDocument } from "./records.ts";
+import type { DocumentOptions, ImportFormat, ImportRecord, ParsedDocument } from "./records.ts";
 
 type Members = Readonly<Record<string, unknown>>;
 
 /** Field names that mark an object as a line of NDJSON instead of a map of keys. */
 export const NDJSON_NAME =
-  /^(key|key64|value|json|encoding|contentType|ttl|ttlMs|revision|createRevision|part|more|done|op)$/i;
+  /^(key|key64|value|json|encoding|contentType|ttl|ttlMs|expiresAt|revision|createRevision|part|more|done|op)$/i;
 
 function isObject(value: unknown): value is Members {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Parses a JSON document in `format`, or in the format that its shape suggests. */
-export function parseJsonDocument(text: string, format: ImportFormat | undefined): ParsedDocument {
+/** Parses a JSON document in the given format, or in the format that its shape suggests. */
+export function parseJsonDocument(text: string, options: DocumentOptions): ParsedDocument {
+  const { format } = options;
   let root: unknown;
   try {
     root = JSON.parse(text);
@@ -43,9 +44,9 @@ export function parseJsonDocument(text: string, format: ImportFormat | undefined
       // This is the end line of an empty export whose fields were reordered.
       return { records: () => [], warnings: [] };
     case "etcd":
-      return parseEtcd(root, format !== undefined);
+      return parseEtcd(root, options);
     case "consul":
-      return parseConsul(root);
+      return parseConsul(root, options);
     default:
       return parseObject(root, text);
   }
@@ -128,15 +129,39 @@ function parseObject(root: unknown, text: string): ParsedDocument {
   return { records, warnings: [] };
 }
 
-/** Returns the records of an array's entries, after one pass that collects the warnings. */
+/** A record of etcd or Consul, with what an import cannot keep of it. */
+interface ForeignRecord extends ImportRecord {
+  /** What ends the key in its source, if anything does. */
+  readonly lease: string | undefined;
+  readonly hasFlags?: boolean;
+}
+
+/** Returns the records of an array's entries, after one pass that finds what is not kept. */
 function parseEntries(
   entries: readonly unknown[],
-  parse: (entry: unknown, where: string, tally?: KeyTally) => ImportRecord,
+  { leasedKeys }: DocumentOptions,
+  parse: (entry: unknown, where: string) => ForeignRecord,
 ): ParsedDocument {
-  const tally = new KeyTally();
-  entries.forEach((entry, i) => parse(entry, `Entry ${i + 1}`, tally));
-  const records = () => entries.values().map((entry, i) => parse(entry, `Entry ${i + 1}`));
-  return { records, warnings: tally.lines() };
+  const parseAll = () => entries.values().map((entry, i) => parse(entry, `Entry ${i + 1}`));
+  const isSkipped = ({ lease }: ForeignRecord) => lease !== undefined && leasedKeys === "skip";
+  const [leased, losses] = [new KeyTally(), new KeyTally()];
+  for (const record of parseAll()) {
+    const { key, lease, hasFlags } = record;
+    const fate = isSkipped(record) ? "were skipped" : "would never expire";
+    if (lease !== undefined) leased.add(`had ${lease}, and ${fate}`, key);
+    if (hasFlags && !isSkipped(record)) losses.add("had Consul flags, which are not kept", key);
+  }
+  const warnings = leased.lines();
+  if (leasedKeys === undefined && warnings.length > 0) {
+    throw new TypeError(
+      `${warnings[0]}. Pass --leased-keys skip to leave them out, or --leased-keys keep`,
+    );
+  }
+  return {
+    records: () => parseAll().filter((record) => !isSkipped(record)),
+    warnings: leasedKeys === "skip" ? warnings : [],
+    losses: losses.lines(),
+  };
 }
 
 function requireText(value: unknown, where: string): string {
@@ -173,7 +198,7 @@ function readEntry(entry: unknown, known: RegExp, where: string): Members {
 
 const ETCD_FIELD = /^(key|value|create_revision|mod_revision|version|lease)$/;
 
-function parseEtcd(root: unknown, isExplicit: boolean): ParsedDocument {
+function parseEtcd(root: unknown, options: DocumentOptions): ParsedDocument {
   const { header, kvs = [], more, count = 0, ...rest } = isObject(root) ? root : {} as Members;
   if (!isObject(header) || !Array.isArray(kvs)) {
     throw new TypeError(
@@ -190,15 +215,13 @@ function parseEtcd(root: unknown, isExplicit: boolean): ParsedDocument {
       `The etcd export has only ${kvs.length} of ${count} keys: repeat it without --limit and --count-only`,
     );
   }
-  const document = parseEntries(kvs, (entry, where, tally) => {
+  const document = parseEntries(kvs, options, (entry, where) => {
     const { key: key64, value, lease } = readEntry(entry, ETCD_FIELD, where);
     const key = requireBase64(key64, `${where}: the key`);
-    if (Number(lease ?? 0) !== 0) {
-      tally?.add("had an etcd lease, whose TTL is not in the export, and will not expire", key);
-    }
-    return toRecord(key, value, where);
+    const hasLease = Number(lease ?? 0) !== 0;
+    return { ...toRecord(key, value, where), lease: hasLease ? "an etcd lease" : undefined };
   });
-  if (!isExplicit && kvs.length > 0 && kvs.every(({ value }) => !value)) {
+  if (options.format === undefined && kvs.length > 0 && kvs.every(({ value }) => !value)) {
     throw new TypeError(
       "The etcd export has no values: repeat it without --keys-only, or pass --format etcd to " +
         "import empty values",
@@ -210,10 +233,10 @@ function parseEtcd(root: unknown, isExplicit: boolean): ParsedDocument {
 /** Fields of `consul kv export`, and of the HTTP API's `?recurse` listing. */
 const CONSUL_FIELD = /^(key|value|flags|namespace|partition|session|(lock|create|modify)index)$/i;
 
-function parseConsul(root: unknown): ParsedDocument {
+function parseConsul(root: unknown, options: DocumentOptions): ParsedDocument {
   if (!Array.isArray(root)) throw new TypeError("The input is not the array of consul kv export");
   let firstScope: string | undefined;
-  return parseEntries(root, (entry, where, tally) => {
+  return parseEntries(root, options, (entry, where) => {
     const fields = readEntry(entry, CONSUL_FIELD, where);
     const scope = JSON.stringify([fields.partition, fields.namespace]);
     if (scope !== (firstScope ??= scope)) {
@@ -221,13 +244,10 @@ function parseConsul(root: unknown): ParsedDocument {
     }
     if (!("value" in fields)) throw new TypeError(`${where}: the value is missing`);
     const key = utf8Bytes(requireText(fields.key, `${where}: the key`));
-    if (Number(fields.flags ?? 0) !== 0) tally?.add("had Consul flags, which are not kept", key);
-    if (fields.session) {
-      tally?.add(
-        "were locked by a Consul session, which is not kept and will not release them",
-        key,
-      );
-    }
-    return toRecord(key, fields.value, where);
+    return {
+      ...toRecord(key, fields.value, where),
+      lease: fields.session ? "a Consul session" : undefined,
+      hasFlags: Number(fields.flags ?? 0) !== 0,
+    };
   });
 }

@@ -3,7 +3,9 @@
 // discovered is reported, never assumed to be empty.
 
 import { DATABASES } from "../../redis_data/databases.ts";
-import { ServerError } from "../../redis_data/resp/reply_parser.ts";
+import type { Library } from "../../redis_data/libraries.ts";
+import { type ParsedReply, ServerError } from "../../redis_data/resp/reply_parser.ts";
+import { errorMessage } from "../exit.ts";
 import { formatCount } from "../format.ts";
 import { formatAddress, type RedisAddress, type RedisConnection } from "./redis_connection.ts";
 
@@ -89,10 +91,33 @@ export async function isResharding(shard: RedisConnection): Promise<boolean> {
   return /\[\d+-[<>]-/.test(String(await shard.attempt("CLUSTER", "NODES")));
 }
 
-/** Returns the names of the server's function libraries, or none if it cannot list them. */
-export async function listLibraries(server: RedisConnection): Promise<string[]> {
-  const libraries = await server.attempt("FUNCTION", "LIST");
-  return Array.isArray(libraries) ? libraries.map((fields) => String(fields[1])) : [];
+/** Returns a field of a reply that alternates names and values. */
+function findField(reply: ParsedReply, name: string): ParsedReply {
+  const fields = reply as ParsedReply[];
+  return fields[fields.findIndex((field, i) => i % 2 === 0 && field === name) + 1];
+}
+
+/** Returns the server's function libraries. It reports those that this user may not read. */
+export async function readLibraries(
+  server: RedisConnection,
+  report: ReportGap,
+): Promise<Library[]> {
+  const libraries = await server.attempt("FUNCTION", "LIST", "WITHCODE");
+  if (!Array.isArray(libraries)) {
+    if (/^number_of_libraries:[1-9]/m.test(String(await server.attempt("INFO", "memory")))) {
+      report(`Redis functions were not copied: ${errorMessage(libraries)}`);
+    }
+    return [];
+  }
+  return libraries.map((library) => ({
+    name: findField(library, "library_name") as string,
+    code: findField(library, "library_code") as string,
+    functions: (findField(library, "functions") as ParsedReply[]).map((own) => ({
+      name: findField(own, "name") as string,
+      description: findField(own, "description") as string | null,
+      flags: findField(own, "flags") as string[],
+    })),
+  }));
 }
 
 /** A source database and its destination. */

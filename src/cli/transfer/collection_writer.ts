@@ -21,7 +21,7 @@ import { findLayout, itemsAfter, parsePageItems } from "../../store/collections/
 import type { ItemsPosition } from "../../store/types.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { entryDocument, exportDocument, jsonLine } from "../format.ts";
+import { exportDocument, jsonLine } from "../format.ts";
 import type { Output } from "../io.ts";
 import { bulkCallOptions, clampTtlMs } from "./bulk_writer.ts";
 import { setDeadline } from "./deadline_writes.ts";
@@ -40,6 +40,8 @@ export interface ItemsPart {
   readonly part: number;
   readonly more: boolean;
   readonly ttlMs: number | undefined;
+  /** Whether the collection has expired already, so that part 1 leaves the key as it is. */
+  readonly hasExpired?: boolean;
   /** Unix time that replaces the TTL once the last page is written. */
   readonly wallDeadlineMs?: number | undefined;
 }
@@ -48,6 +50,8 @@ export interface PartsOptions {
   readonly signal: AbortSignal;
   /** Snapshot ID from a scan. If omitted, the current state is read. */
   readonly snapshot?: string | undefined;
+  /** Unix time of that snapshot. */
+  readonly momentMs?: number;
 }
 
 /**
@@ -115,16 +119,15 @@ export async function probeKey(kv: Kv, key: Key, options: CallOptions): Promise<
 export async function exportParts(
   kv: Kv,
   { key }: Entry<unknown>,
-  options: PartsOptions,
+  { momentMs, ...options }: PartsOptions,
   output: Output,
 ): Promise<boolean> {
   let isComplete = false;
   for await (const { page, ...part } of readParts(kv, key, options)) {
     // Without a snapshot, a value that is not a collection may have replaced the collection.
     const isPlain = part.part === 1 && !part.more && findLayout(page.contentType) === undefined;
-    const document = isPlain
-      ? exportDocument(page)
-      : { ...entryDocument(page), value: page.value, encoding: "json", ...part };
+    const whole = exportDocument(page, momentMs);
+    const document = isPlain ? whole : { ...whole, value: page.value, encoding: "json", ...part };
     output.write(`${jsonLine(document)}\n`);
     isComplete = !part.more;
   }
@@ -161,7 +164,7 @@ export function* renderPages(
  * - `different`: the key already existed as a collection of the same type with other items.
  * - `unreadable`: the key already existed, and the token may not read it.
  * - `existing`: the key already existed, and cannot be a partial copy of the collection.
- * - `expired`: the key has expired since its first part.
+ * - `expired`: the key has expired, before or since its first part.
  *
  * After any but the first two, the writer ignores the collection's remaining parts.
  */
@@ -224,6 +227,7 @@ export class CollectionWriter {
     const isFirst = part === 1;
     if (isFirst) {
       await this.end();
+      if (given.hasExpired) return this.#skip("expired");
       if (!ifAbsent) await this.#kv.delete(key, options);
       this.#deadlineMs = performance.now() + (ttlMs ?? Infinity);
     } else if (this.#skipped !== undefined) return this.#skipped;

@@ -160,13 +160,14 @@ export class LibraryMerger {
     }
   }
 
-  /** Reports the rejected libraries. Call it after the last flush. */
-  report(): void {
+  /** Names the rejected libraries, and returns whether there are any. Call it after the last flush. */
+  report(): boolean {
     for (const [setKey, refused] of this.#waiting) {
       for (const name of refused.keys()) {
         this.#noteClash("left out", name, setKey, "another library of the cluster");
       }
     }
+    return this.#waiting.values().some((refused) => refused.size > 0);
   }
 
   #noteClash(action: string, name: string, setKey: string, rival: string): void {

@@ -23,6 +23,8 @@ const TTL_MS = 3_600_000;
 
 /** Runs a command against a cluster and parses its JSON output. */
 async function kv(cluster: LoopbackCluster, ...args: string[]) {
+  // The time of a fake node stands still.
+  if (args[0] === "restore") args.push("--expiry", "restore-point");
   const { code, out, err } = await runCommand([...args, "-o", "json", "-e", cluster.url]);
   return {
     code,
@@ -365,7 +367,7 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
   await using target = new LoopbackCluster("target");
   const rejected: [string, number, string][] = [
     [`${PARTITION}:4`, 1, "can be restored at indexes 5 to 10"],
-    [`${PARTITION}:11`, 1, "can be restored at indexes 5 to 10"],
+    [`${PARTITION}:011`, 1, "can be restored at indexes 5 to 10"],
     ["3:4", 2, "no partition 3"],
     ["2001-01-01T00:00:00Z", 1, "the backup covers"],
     ["2099-01-01T00:00:00Z", 1, "the backup covers"],
@@ -449,7 +451,6 @@ Deno.test("a restore never applies part of a revision that spans two blocks", as
   await using source = new LoopbackCluster("source");
   await put(source, "early", "1");
   const file = folder.file("a.kvb");
-  source.cut = (path) => path === "/cluster/moment" ? "refuse" : undefined;
   const code = await followed(source, file, async () => {
     await writeTransientKeys(source); // index 2
     const value = Uint8Array.of(49);
@@ -472,15 +473,16 @@ Deno.test("a restore never applies part of a revision that spans two blocks", as
   });
 });
 
-Deno.test("backup and restore succeed with a warning if the cluster cannot provide a consistent cut", async () => {
+Deno.test("without a consistent cut, only a backup with --no-changes succeeds", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
   await put(source, "a", "1");
   source.cut = (path) => path === "/cluster/moment" ? "refuse" : undefined;
   const file = folder.file("a.kvb");
-  const { err } = await good(source, "backup", file);
-  assertStringIncludes(err, "the backup will not be consistent across partitions");
+  const { code, err } = await kv(source, "backup", folder.file("refused.kvb"));
+  assertEquals([code !== 0, err.includes("--no-changes")], [true, true]);
+  await good(source, "backup", file, "--no-changes");
   assertStringIncludes((await good(target, "restore", file)).err, "no consistent snapshot");
   assertEquals(seen(target), seen(source));
 });

@@ -76,7 +76,7 @@ largeTest("an export is a consistent snapshot despite concurrent writes", async 
 });
 
 largeTest(
-  "after losing its snapshot, an export restarts to a file and continues with a warning to a pipe",
+  "after losing its snapshot, an export restarts to a file, and fails to a pipe unless it may go on",
   async () => {
     using folder = new Folder();
     await using cluster = await filled();
@@ -93,7 +93,11 @@ largeTest(
     const { values, end } = valuesIn(file);
     assertEquals([values.size, end.oneMoment], [1, true]);
     losses = 0;
-    const piped = await run(["export", "-e", cluster.url]);
+    const failed = await run(["export", "-e", cluster.url]);
+    assertEquals([failed.code, failed.out.includes('"done"')], [1, false]);
+    assertStringIncludes(failed.err, "--allow-inconsistent");
+    losses = 0;
+    const piped = await run(["export", "-e", cluster.url, "--allow-inconsistent"]);
     assertEquals(piped.code, 0, piped.err);
     assertStringIncludes(piped.err, "uses a later snapshot");
     const lines = piped.out.trim().split("\n").map((line) => JSON.parse(line));
@@ -123,3 +127,19 @@ largeTest("an export that restarts keeps no checkpoint of the bytes that it repl
   assertStringIncludes(err, "restarting the export");
   assertEquals([code, hasCheckpoint], [0, false]);
 });
+
+largeTest(
+  "the times of expiry count from the snapshot, however long the export takes",
+  async () => {
+    await using cluster = await filled();
+    await put(cluster, ["!first", "~last"].map((key) => ({ op: "put", key, value: "v", ttl: 60 })));
+    const [{ now }, startMs] = [Date, Date.now()];
+    const onOutput = () => void (Date.now = () => now() + 3_600_000);
+    const { out } = await run(["export", "-e", cluster.url], { onOutput }).finally(() =>
+      Date.now = now
+    );
+    const times = out.trim().split("\n").flatMap((line) => JSON.parse(line).expiresAt ?? []);
+    assertEquals(times, [times[0], times[0]]);
+    assert(times[0] >= startMs + 60_000 && times[0] <= Date.now() + 60_000);
+  },
+);

@@ -1,12 +1,12 @@
-// Tests `kv import` of collections in parts: resuming, `--if-absent` and expiry, against a fake node
-// on loopback.
+// Tests `kv import` of collections in parts: resuming, `--if-absent`, truncation and expiry, against
+// a fake node on loopback.
 
-import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { Kv } from "../../../src/client/client.ts";
 import { largeTest } from "../../support/scale.ts";
 import { run } from "../terminal.ts";
 import { failureOf, FakeNode } from "../../http/fake_node.ts";
-import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
+import { Folder, LoopbackCluster, seen } from "./loopback_cluster.ts";
 
 const contentType = "application/x-redis-list+json";
 
@@ -67,7 +67,11 @@ const LINES = parts("list", "abc");
 for (const flags of [[], ["--if-absent"]]) {
   Deno.test(`a resumed import restarts its partial collection, with flags [${flags}]`, async () => {
     await using target = new Target();
-    assertEquals((await target.import([...LINES.slice(0, 2), "no line"], ...flags)).code, 1);
+    {
+      let count = 0;
+      using _ = afterEachPart(() => ++count === 2 && Promise.reject(new Error("lost")));
+      assertEquals((await target.import(LINES, ...flags)).code, 1);
+    }
     assertEquals(await target.list("list"), "ab");
     const { code, err } = await target.import(LINES, "--resume", ...flags);
     assertEquals(code, 0, err);
@@ -107,8 +111,7 @@ Deno.test("a write-only token keeps an existing collection, and warns that it ca
   await using target = new Target();
   await target.import(parts("list", "xy"));
   target.forbidReads();
-  assertEquals((await target.import([LINES[0], "no line"], "--if-absent")).code, 1);
-  const { code, err } = await target.import(LINES, "--if-absent", "--resume");
+  const { code, err } = await target.import(LINES, "--if-absent");
   assertEquals(code, 0, err);
   assertMatch(err, /1 key .*may not read.*: list\n/);
   assertEquals(await target.list("list"), "xy");
@@ -152,16 +155,69 @@ Deno.test("a resumed import still fails for a partial collection before its chec
   assertMatch(err, /1 key .*first pages.*: list\n/);
 });
 
-largeTest("a resumed import counts only the complete keys since the last end line", async () => {
-  const end = '{"done":true,"count":1}';
-  const lines = [...LINES, end, parts("removed", "xy")[0], '{"key":"k","value":"v"}', end];
-  for (let length = 1; length < lines.length; length++) {
-    await using target = new Target();
-    await target.import([...lines.slice(0, length), "no line"]);
-    const { code, err } = await target.import(lines, "--resume");
-    assertEquals([code, await target.list("removed")], [0, undefined], err);
-    assertNotMatch(err, /The export had/);
+/** The lines of an export with two plain keys around a list. */
+const EXPORT = [
+  '{"key":"a","value":"v","revision":1}',
+  ...parts("list", "abc", { revision: 2 }),
+  '{"key":"z","value":"v","revision":3}',
+  '{"done":true,"count":3,"oneMoment":true}',
+];
+
+largeTest("a file that is not a whole export is refused before the first write", async () => {
+  await using target = new Target();
+  const torn = [...EXPORT.slice(0, 4), EXPORT[4].slice(0, 9)];
+  const inconsistent = EXPORT.with(-1, EXPORT.at(-1).replace(":true}", ":false}"));
+  const truncated = EXPORT.map((_, length) => EXPORT.slice(0, length));
+  for (const lines of [...truncated, torn, inconsistent, EXPORT.slice(1), [EXPORT[0], ...EXPORT]]) {
+    const { code, err } = await target.import(lines);
+    assertEquals([code, seen(target).size], [1, 0], err);
+    assertMatch(err, /--allow-incomplete/);
   }
+  assertEquals((await target.import(EXPORT.slice(1), "--allow-incomplete")).code, 0);
+  assertEquals([...seen(target).keys()].sort(), ["list", "z"]);
+  const extended = EXPORT.toSpliced(1, 0, '{"key":"own","value":"v"}');
+  assertEquals((await target.import([...extended, ...EXPORT])).code, 0);
+});
+
+Deno.test("an input that ends within a collection leaves the cluster's copy intact", async () => {
+  await using target = new Target();
+  const pipe = (lines) => run(["import", "-e", target.url], { stdin: lines.join("\n") });
+  assertEquals((await pipe(parts("list", "xy"))).code, 0);
+  const cut = EXPORT.slice(0, 3);
+  const codes = [
+    await pipe(EXPORT.slice(0, 1)),
+    await pipe(cut),
+    await pipe([...cut, EXPORT[3].slice(0, 20)]),
+    await target.import([...cut, "no line", EXPORT[3]]),
+    await target.import(cut, "--allow-incomplete"),
+  ].map(({ code }) => code);
+  assertEquals([codes, await target.list("list")], [[1, 1, 1, 1, 0], "xy"]);
+  assertEquals([(await pipe(EXPORT)).code, await target.list("list")], [0, "abc"]);
+});
+
+Deno.test("an import leaves out what has expired, unless the TTLs are to resume", async () => {
+  await using target = new Target();
+  const expiry = (leftMs) => ({ ttlMs: 7_200_000, expiresAt: Date.now() + leftMs });
+  const line = (key, leftMs) => JSON.stringify({ key, value: "v", revision: 1, ...expiry(leftMs) });
+  const lines = [
+    line("old", -1),
+    line("new", 3_600_000),
+    ...parts("list", "ab", expiry(-1)),
+    '{"done":true}',
+  ];
+  const readHours = () =>
+    Object.fromEntries(
+      [...seen(target)].map(([key, { ttlMs }]) => [key, Math.round(ttlMs / 3_600_000)]),
+    );
+  const { code, err } = await target.import(lines);
+  assertEquals([code, readHours()], [0, { new: 1 }]);
+  assertMatch(err, /left out 2 keys .* --expiry restore-point/);
+  await target.import(lines, "--expiry", "restore-point");
+  assertEquals(readHours(), { old: 2, new: 2, list: 2 });
+  assertMatch(
+    (await target.import(['{"key":"a","value":"v","expiresAt":1900000000}'])).err,
+    /milliseconds/,
+  );
 });
 
 Deno.test("a key that follows its own unfinished collection is kept", async () => {

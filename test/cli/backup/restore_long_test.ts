@@ -241,7 +241,7 @@ Deno.test("a key is restored as long as its lease is renewed", async () => {
       for (const renew of renewals) await renew();
     }
   });
-  await good(target, "restore", file);
+  await good(target, "restore", file, "--expiry", "restore-point");
   assertEquals([...seen(target)].map(([key, { ttlMs }]) => [key, ttlMs]), [
     ["dumped", 10_000],
     ["recorded", 10_000],
@@ -339,7 +339,7 @@ Deno.test("a merge keeps leased keys, and restores no holder of a lock", async (
     await (changes ??= client.atomic().set("late", "live", { lease }).set("busy", "live").commit());
     return response;
   };
-  const { err } = await good(cluster, "restore", file, "--merge");
+  const { err } = await good(cluster, "restore", file, "--merge", "--expiry=restore-point");
   assertMatch(err, /kept 3 keys that have or may have a live lease\n.*left out 2 holders/);
   const { [held.key]: _entry, ...values } = valuesOf(cluster);
   assertEquals(values, { leased: "live", list: "live", late: "live", timed: "old", busy: "old" });
@@ -391,7 +391,7 @@ Deno.test("an interrupted restore names --resume, which keeps the instant of an 
     (await good(source, "verify", file, "-o", "json")).out,
   );
   const restore = (...flags) => kv(target, "restore", file, ...flags);
-  assertMatch((await restore("--at", "14:02")).err, /index 2 of partition 14.* --at 14:02:00/);
+  assertMatch((await restore("--at", "14:02")).err, /ambiguous.* --at 14:02:00.* --at 14:002$/m);
   target.cut = (path) => /^\/(key\/|txn|calls)/.test(path) ? "refuse" : undefined;
   const { now } = Date;
   const nowMs = now();
@@ -411,15 +411,21 @@ Deno.test("an interrupted restore names --resume, which keeps the instant of an 
   assertEquals([resumed.code, resumed.err.includes(understood)], [0, true], resumed.err);
 });
 
-Deno.test("an import warns of TTLs that look like Unix times, and not of a missing end line", async () => {
-  await using target = new LoopbackCluster("target");
+Deno.test("a TTL that looks like a Unix time is refused until its meaning is given", async () => {
   const time = Math.floor(Date.now() / 1000);
-  const warn = async (stdin) => (await run(["import", "-e", target.url], { stdin })).err;
-  for (const input of [`key,value,ttl\na,v,${time}`, `{"key":"a","value":"v","ttl":${time}}`]) {
-    assertMatch(
-      await warn(input),
-      /1 key is among those that have a TTL that looks like a Unix time.*: a$/m,
-    );
+  const rows = [["plain", 315_360_000], ["past", time - 60], ["soon", time + 7200]];
+  const csv = `key,value,ttl\n${rows.map(([key, ttl]) => `${key},v,${ttl}`).join("\n")}`;
+  const ndjson = rows.map(([key, ttl]) => JSON.stringify({ key, value: "v", ttl })).join("\n");
+  for (const stdin of [csv, ndjson]) {
+    await using target = new LoopbackCluster("target");
+    const load = (...flags) => run(["import", "-e", target.url, ...flags], { stdin });
+    const readHours = (key) => Math.round(seen(target).get(key)?.ttlMs / 3_600_000);
+    const { code, err } = await load();
+    assertEquals([code, seen(target).size], [1, 0]);
+    assertMatch(err, /Line \d: the TTL looks like a Unix time.*--long-ttls/);
+    assertMatch((await load("--long-ttls", "unix-time")).err, /left out 1 key that has expired/);
+    assertEquals(rows.map(([key]) => readHours(key)), [87_600, NaN, 2]);
+    assertEquals((await load("--long-ttls", "duration")).code, 0);
+    assertEquals(seen(target).get("past").ttlMs, (time - 60) * 1000);
   }
-  assertMatch(await warn('{"key":"a","value":"v","ttl":315360000}'), /^imported [^\n]*\n$/);
 });

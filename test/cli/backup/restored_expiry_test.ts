@@ -5,7 +5,7 @@ import { chooseExpiry } from "../../../src/cli/backup/restored_expiry.ts";
 
 const MINUTE_MS = 60_000;
 
-Deno.test("a deadline stays absolute and a TTL resumes, unless --expiry treats both alike", () => {
+Deno.test("the backup's age counts toward TTLs and deadlines, or toward neither", () => {
   const startMs = Date.now();
   const [backupMs, wallOffsetMs] = [startMs - 60 * MINUTE_MS, 7 * MINUTE_MS];
   const timeMs = backupMs + wallOffsetMs;
@@ -21,7 +21,6 @@ Deno.test("a deadline stays absolute and a TTL resumes, unless --expiry treats b
       if (expiry.wallDeadlineMs === undefined) return Math.round(expiry.ttlMs / MINUTE_MS);
       return `at ${(expiry.wallDeadlineMs - startMs) / MINUTE_MS}`;
     });
-  assertEquals(restore(undefined), ["gone", "gone", 10, "gone", 90, "at 30"]);
   assertEquals(restore("restore-point"), ["gone", "gone", 10, 10, 90, 90]);
   assertEquals(restore("wall-clock"), ["gone", "gone", "gone", "gone", 30, "at 30"]);
 });

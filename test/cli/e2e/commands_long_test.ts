@@ -165,7 +165,7 @@ Deno.test("export and import preserve bytes, content types and TTLs", async () =
     assertEquals((await kv(["get", "x/json"])).out, "changed");
     assertEquals([...Deno.readDirSync(dir)].map(({ name }) => name), ["dump.ndjson"]);
     const cut = Deno.readTextFileSync(file).split("\n").slice(0, 2).join("\n");
-    assertMatch((await kv(["import"], { stdin: cut })).err, /it is truncated/);
+    assertMatch((await kv(["import"], { stdin: cut })).err, /is truncated/);
     assertEquals((await kv(["import"], { stdin: "no export" })).code, 1);
     await kv(["del", "--prefix", "x/"]);
   } finally {
@@ -344,21 +344,16 @@ Deno.test("the transactions of a healthy partition are aborted only by force", a
   assertEquals([spared.code, forced.code, forced.err], [0, 0, ""]);
 });
 
-Deno.test("at a terminal, del empties the cluster only with --all", async () => {
-  const type = (...args) => kv(args, { stdinIsTerminal: true });
+Deno.test("del empties the cluster only with --all", async () => {
+  const type = (...args) => kv(args);
   await kv(["put", "kept", "v"]);
-  for (const flag of ["--prefix", "--start"]) assertEquals((await type("del", flag, "")).code, 2);
+  for (const flag of ["--prefix", "--start", "--end"]) {
+    assertEquals((await type("del", flag, "")).code, 2);
+  }
   assertEquals((await type("del", "--prefix", "", "--start", "a")).code, 2);
   assertEquals((await kv(["get", "kept"])).code, 0);
   assertEquals((await type("del", "--all")).code, 0);
   assertEquals((await kv(["get", "kept"])).code, 3);
-});
-
-Deno.test("a script can still empty the cluster with an empty prefix, and is warned", async () => {
-  await kv(["put", "gone", "v"]);
-  const { code, err } = await kv(["del", "--prefix", ""]);
-  assertEquals([code, (await kv(["get", "gone"])).code], [0, 3]);
-  assertMatch(err, /deleting every key/);
 });
 
 Deno.test("del takes a prefix in etcdctl's word order, and one that begins with a dash", async () => {
@@ -368,8 +363,6 @@ Deno.test("del takes a prefix in etcdctl's word order, and one that begins with 
   }
   assertEquals((await kv(["del", "tree/", "--prefix", "-o", "raw"])).out, "2\n");
   assertEquals((await kv(["del", "--prefix", "-x", "-o", "raw"])).out, "1\n");
-  const { err, out } = await kv(["del", "--end", ""]);
-  assertMatch(err + out, /deleting nothing\nremoved 0 keys/);
 });
 
 Deno.test("get --prefix lists keys, in either of etcdctl's word orders", async () => {

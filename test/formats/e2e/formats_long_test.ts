@@ -14,6 +14,8 @@ import { startInlineNode } from "../../support/inline_node.ts";
 import { REPOSITORY_KEY, unpackFolder } from "../archive.ts";
 import { type ExpectedRecord, FAR_DEADLINE_MS, readRecords } from "../records.ts";
 
+/** The flags that restore a fixture whole, however long ago its keys have expired. */
+const RESUMED = ["--expiry", "restore-point"];
 const ROOT = new URL("../", import.meta.url);
 
 interface Expected {
@@ -157,7 +159,7 @@ for (const version of versions) {
       assertEquals(verified.code, 0, verified.err);
       assertEquals(JSON.parse(verified.out).content, expected.backup.content);
       await using target = await startInlineNode(`${dir}/target`, 3);
-      const restored = await run(["restore", file, "-e", target.http, "-o", "json"]);
+      const restored = await run(["restore", file, ...RESUMED, "-e", target.http, "-o", "json"]);
       assertEquals(restored.code, 0, restored.err);
       assertEquals(JSON.parse(restored.out), {
         content: expected.backup.content,
@@ -179,7 +181,15 @@ for (const version of versions) {
       const verified = await run(["verify", ...source]);
       assertEquals(verified.code, 0, verified.err);
       await using target = await startInlineNode(folder.file("target"), 3);
-      const restored = await run(["restore", ...source, "-e", target.http, "-o", "json"]);
+      const restored = await run([
+        "restore",
+        ...source,
+        ...RESUMED,
+        "-e",
+        target.http,
+        "-o",
+        "json",
+      ]);
       assertEquals(restored.code, 0, restored.err);
       const { content, checked } = JSON.parse(restored.out);
       assertEquals([content, checked], [expected.repository, true]);

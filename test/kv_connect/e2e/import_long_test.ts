@@ -32,6 +32,10 @@ Deno.test("import --deno-kv copies a file into the cluster, and deno list shows 
     assert(ttlMs > 500_000 && ttlMs <= 600_000, `the TTL is ${ttlMs} ms`);
     const listed = await run(["deno", "list", "shop"], { env });
     assertMatch(listed.out, /^\["user",7\] {2}\{"name":"Ada","since":Date\(1970-.*n\}$/m);
+    await local.enqueue("invoice", { delay: 3_600_000 });
+    const withQueue = await run(["import", "--deno-kv", file, "--database", "later"], { env });
+    assertEquals([withQueue.code, await client.count("{deno/later}")], [1, values.length + 1]);
+    assertMatch(withQueue.err, /not the queued messages \(1\)/);
     const notOne = await run(["import", "--deno-kv", "deno.json"], { env });
     assertEquals(notOne.code, 1);
     assertMatch(notOne.err, /Cannot read .* as a Deno KV database/);

@@ -25,7 +25,7 @@ export interface Expectation {
    */
   readonly scope: "key" | "partition" | "cluster";
   /** The property that a copy preserves: the TTL that remained, or the time of the expiry. */
-  readonly expiry: "remaining" | "deadline";
+  readonly expiry: "remaining" | "wall-clock" | "deadline";
   /** Whether an absolute deadline is copied like a relative TTL. Otherwise it stays as it is. */
   readonly hasOnlyTtls?: boolean;
   /** Whether the copy of a leased key may lack the lease's renewals. */
@@ -40,6 +40,13 @@ export interface Expectation {
   isSameType?(source: string, target: string): boolean;
   /** Items of the target that must not have changed. */
   readonly kept?: Items;
+}
+
+/** Draws the `--expiry` of a restore or an import, and returns it with what it preserves. */
+export function drawExpiry({ random }: Scene): { flags: string[]; expiry: Expectation["expiry"] } {
+  return random.chance(0.5)
+    ? { flags: [], expiry: "wall-clock" }
+    : { flags: ["--expiry", "restore-point"], expiry: "remaining" };
 }
 
 function describe(item: Item | undefined): string {
@@ -71,13 +78,22 @@ function isCopy(
     isSameType(original.contentType, copy.contentType);
   const { expiresAtMs } = original;
   if (expiresAtMs === undefined) return isSame && copy.expiresAtMs === undefined;
-  if (original.wallDeadlineMs !== undefined && !expectation.hasOnlyTtls) {
+  if (original.wallDeadlineMs !== undefined && !expectation.hasOnlyTtls && expiry !== "remaining") {
     if (!isLive(copy)) return expiresAtMs <= Date.now() + slackMs;
     if (copy.wallDeadlineMs === original.wallDeadlineMs) return isSame;
     // The checksums of `kv follow` do not tell close deadlines apart.
     if (expiry !== "deadline" || !hasShortHistory(scene)) return false;
   }
   const isRestarted = expectation.restartsLeases && isLeased(key);
+  if (expiry === "wall-clock") {
+    // A backup lacks the renewals of a lease, which may count as renewed at the restore point.
+    const isUncertain = (isRestarted || missesRenewals) && isLeased(key);
+    const earliestMs = isUncertain ? -Infinity : expiresAtMs - slackMs;
+    const latestMs = isUncertain ? Math.max(expiresAtMs, toMs + findLeaseTtlMs(key)) : expiresAtMs;
+    if (!isLive(copy)) return earliestMs <= Date.now();
+    const endMs = copy.expiresAtMs ?? Infinity;
+    return isSame && endMs >= earliestMs && endMs <= latestMs + slackMs;
+  }
   if (isRestarted && isSame && copy.ttlMs === findLeaseTtlMs(key)) {
     return expiresAtMs >= fromMs - slackMs;
   }

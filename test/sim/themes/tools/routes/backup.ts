@@ -1,6 +1,6 @@
 // Route: `kv backup`, `kv verify`, and `kv restore` to a random restore point.
 
-import { checkCopy, checkRevisions, type Expectation } from "../compare.ts";
+import { checkCopy, checkRevisions, drawExpiry, type Expectation } from "../compare.ts";
 import type { Items } from "../ledger.ts";
 import { splitsRevisions } from "../options.ts";
 import {
@@ -159,7 +159,7 @@ function drawRestorePoint(
         .filter((revision) => revision > applied && revision <= changesTo);
       return [partition, random.pick([applied, ...later])];
     }));
-    const at = [...revisions].map((pair) => pair.join(":")).join();
+    const at = [...revisions].map(([id, index]) => `${id}:00${index}`).join();
     return { at, expectation: atRevisions(revisions) };
   }
   // The intervals before a gap must stay restorable too.
@@ -198,7 +198,7 @@ async function verifyCluster(scene: Scene, flags: readonly string[]): Promise<vo
   const args = ["verify", FILE, "--cluster", "-e", target.urls, ...flags];
   const expires = [...target.ledger.items().values()].some(({ ttlMs }) => ttlMs !== undefined) ||
     source.partitions.flatMap((id) => source.ledger.versions(id))
-      .some(({ items }) => items.values().some((item) => item.wallDeadlineMs !== undefined));
+      .some(({ items }) => items.values().some((item) => item.expiresAtMs !== undefined));
   await shell.retry(() => shell.run(args), ({ err }) => expires && /only in keys with/.test(err));
   const key = random.pick([...FIXED_KEYS, "own"]);
   await withClient(target, (kv) => kv.set(key, "changed"));
@@ -207,10 +207,12 @@ async function verifyCluster(scene: Scene, flags: readonly string[]): Promise<vo
 
 async function restoreAndCheck(scene: Scene, backup: Backup, summary: Summary): Promise<void> {
   const { shell, random, target } = scene;
-  const { at, expectation } = drawRestorePoint(scene, backup, summary);
+  const { at, expectation: ofPoint } = drawRestorePoint(scene, backup, summary);
+  const { flags: expiryFlags, expiry } = drawExpiry(scene);
+  const expectation = { ...ofPoint, expiry };
   const flags = [...at === "end" ? [] : ["--at", at], ...backup.isFinished ? [] : ["--unfinished"]];
   if (random.chance(0.3)) {
-    const command = ["restore", FILE, "-e", target.urls, ...flags];
+    const command = ["restore", FILE, "-e", target.urls, ...flags, ...expiryFlags];
     return await restoreIntoLiveCluster(scene, command, expectation);
   }
   let kept: Items | undefined;
@@ -219,7 +221,11 @@ async function restoreAndCheck(scene: Scene, backup: Backup, summary: Summary): 
     const args = ["restore", FILE, "-e", target.urls, ...flags];
     await leavingTarget(scene, () => shell.expectRefusal(args, /use --merge/));
   }
-  const { err } = await restore(scene, [...flags, ...maybe(scene, 0.5, "--no-check")]);
+  const { err } = await restore(scene, [
+    ...flags,
+    ...expiryFlags,
+    ...maybe(scene, 0.5, "--no-check"),
+  ]);
   const claimsCut = !/^(copy$|\d+:)/.test(at) && !/no consistent snapshot/.test(err);
   checkCopy(scene, { ...expectation, ...claimsCut && { scope: "cluster" }, kept });
   checkRevisions(scene, kept);

@@ -116,7 +116,7 @@ export async function saveUndamaged(scene: Scene): Promise<void> {
     fromMs,
     toMs: saved.endMs,
     scope: "cluster",
-    expiry: "remaining",
+    expiry: "wall-clock",
     restartsLeases: true,
     rename: (key) => lost.includes(key) ? undefined : key,
   });

@@ -76,13 +76,14 @@ const FORMATS: Readonly<Record<string, (random: SeededRandom, rows: Row[]) => Do
     const document = jsonDocument(random, root);
     return {
       ...document,
+      flags: ["--leased-keys", "keep"],
       ...random.chance(0.3) && { invalid: JSON.stringify({ ...root, more: true }) },
     };
   },
   consul: (random, rows) =>
     jsonDocument(
       random,
-      rows.map(({ key, value }) => ({ key, flags: random.int(2), value: base64(value) })),
+      rows.map(({ key, value }) => ({ key, flags: 0, value: base64(value) })),
     ),
 };
 

@@ -2,8 +2,8 @@
 
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { toPublicType } from "../../../../../src/base/content_type.ts";
-import { checkCopy, checkRevisions } from "../compare.ts";
-import { maybe, occupyTarget, require, type Scene } from "../scene.ts";
+import { checkCopy, checkRevisions, drawExpiry } from "../compare.ts";
+import { leavingTarget, maybe, occupyTarget, require, type Scene } from "../scene.ts";
 import { sleep } from "../workload.ts";
 import { encodeText, importFile } from "./documents.ts";
 
@@ -34,8 +34,9 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const { shell, source, machine, random, workload, limits } = scene;
   const [range, has] = random.chance(0.25) ? random.pick(RANGES) : [[], () => true];
   const isPiped = random.chance(0.25);
-  const args = ["export", isPiped ? "-" : FILE, "-e", source.urls, ...range];
   const mayEvictSnapshot = "PINNED_VIEWS_RETAINED_BYTES_MAX" in limits;
+  const lenient = maybe(scene, mayEvictSnapshot ? 1 : 0.5, "--allow-inconsistent");
+  const args = ["export", isPiped ? "-" : FILE, "-e", source.urls, ...range, ...lenient];
   const startMs = Date.now();
   let fromMs = startMs;
   // The checkpoint appears after the first page, so the export loses a snapshot that it has used.
@@ -69,14 +70,23 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const { oneMoment } = JSON.parse(end);
   const mayLoseSnapshot = scene.nemesis.hasFaultSince(fromMs) || last.startMs > fromMs ||
     mayEvictSnapshot;
-  require(oneMoment || mayLoseSnapshot, "an export is a snapshot", last.err);
+  require(oneMoment || mayLoseSnapshot && lenient.length > 0, "an export is a snapshot", last.err);
   const ifAbsent = maybe(scene, 0.3, "--if-absent");
   const kept = random.chance(0.4) ? await occupyTarget(scene, ifAbsent.length > 0) : undefined;
   const bytes = random.chance(0.7)
     ? utf8Bytes(text)
     : encodeText(random, text.replaceAll("\n", random.pick(["\n", "\r\n"])));
-  const { err } = await importFile(scene, bytes, ifAbsent);
-  require(!/no end line|but this file has/.test(err), "an export counts its keys", err);
+  machine.write("cut", utf8Bytes(text.slice(0, random.int(text.length - 1))));
+  await leavingTarget(
+    scene,
+    () => shell.expectRefusal(["import", "cut", "-e", scene.target.urls], /kv: /),
+  );
+  const { flags, expiry } = drawExpiry(scene);
+  await importFile(scene, bytes, [
+    ...ifAbsent,
+    ...flags,
+    ...oneMoment ? [] : ["--allow-incomplete"],
+  ]);
   // Without a snapshot, each page of a collection may show another state.
   const mayMixPages = /current state/.test(last.err);
   const isPaged = (key: string) =>
@@ -85,7 +95,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     fromMs,
     toMs: last.endMs,
     scope: oneMoment ? "cluster" : "key",
-    expiry: "remaining",
+    expiry,
     hasOnlyTtls: true,
     rename: (key) => has(key) ? key : undefined,
     ignores: (key) => key.startsWith("fixed/") && !has(key) || mayMixPages && isPaged(key),

@@ -115,7 +115,7 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
     fromMs: startMs - 1000,
     toMs: Date.now(),
     scope: "partition",
-    expiry: "remaining",
+    expiry: "wall-clock",
     missesRenewals: true,
     states: (id) => inspect(() => listSalvageable(scene, id)),
   });

@@ -1,11 +1,13 @@
 // Health checks that derive findings from a dashboard view: lost quorum, missing leaders, stuck
 // locks, unreachable members, exhausted resources and damaged replicas. All are pure functions.
 
+import { describeFullDisks } from "../base/views/conditions.ts";
 import { reportsDamage } from "../base/views/replica_trouble.ts";
 import {
   capitalize,
   dataPartitions,
   type Finding,
+  isJoining,
   isUnreachable,
   nameFailure,
   sinceLast,
@@ -57,7 +59,8 @@ export function leaderless(view: DashboardView): Finding[] {
   if (between.length > 0) {
     const partitions = between.map(({ partition }) => partition);
     findings.push({
-      tone: "busy",
+      // Handovers are routine, and too short to change the banner's state.
+      tone: "note",
       what: `${capitalize(partitionsText(partitions))} ${
         between.length === 1 ? "is changing its leader" : "are changing their leaders"
       }.`,
@@ -121,7 +124,8 @@ function describeLostMajority(view: DashboardView, groups: readonly number[]): s
 
 /** Reports whether the leader was lost only just now, with all voters still reachable. */
 function isHandover(view: DashboardView, row: PartitionRow): boolean {
-  return row.leaderlessMs !== undefined && row.leaderlessMs < HANDOVER_MS_MAX &&
+  // No replica has reported the loss yet if it is newer than their reports.
+  return (row.leaderlessMs ?? 0) < HANDOVER_MS_MAX &&
     voters(row).every(({ member }) => !isUnreachable(view.members[member]));
 }
 
@@ -164,7 +168,7 @@ export function lockedKeys(view: DashboardView): Finding[] {
 export function unreachableMembers(view: DashboardView): Finding[] {
   const zones = findLostZones(view);
   const alone = view.members.filter((member) =>
-    isUnreachable(member) && !zones.includes(member.zone!)
+    isUnreachable(member) && !zones.includes(member.zone!) && !isJoining(view, member)
   );
   return alone.map((member): Finding => {
     const index = view.members.indexOf(member);
@@ -250,9 +254,7 @@ export function fullDisks(view: DashboardView): Finding[] {
     : "";
   return [{
     tone: leads > 0 ? "broken" : "degraded",
-    what: `The ${full.length === 1 ? "disk" : "disks"} of ${list(names)} ${
-      full.length === 1 ? "is" : "are"
-    } full${free}.`,
+    what: `${capitalize(describeFullDisks(names))}${free}.`,
     forMs: sinceLast(view, "disk-low", names),
     doing: leads > 0
       ? `Writes to the ${
@@ -263,7 +265,7 @@ export function fullDisks(view: DashboardView): Finding[] {
       ? `A disk without room for the log counts as failed. ${
         describeTolerance(view)
       } Free some space; recovery is automatic.`
-      : "Its partitions are led elsewhere, and all requests are served. Free some space; recovery is automatic.",
+      : "Its partitions are led elsewhere. Free some space; recovery is automatic.",
     members: names,
   }];
 }
@@ -300,7 +302,7 @@ export function fullMemories(view: DashboardView): Finding[] {
     findings.push({
       tone: "degraded",
       what: `The memory of ${list(names)} is almost full (${percent}\u00a0%).`,
-      doing: "All requests are served; at 100\u00a0% writes that store values are rejected. " +
+      doing: "At 100\u00a0% writes that store values are rejected. " +
         adviseOnMemory(short),
       members: names,
     });
@@ -361,7 +363,8 @@ export function laggingReplicas(view: DashboardView): Finding[] {
     what: `${behind.length === 1 ? "A replica" : "Replicas"} of ${partitionsText(partitions)} ${
       behind.length === 1 ? "is" : "are"
     } catching up.`,
-    doing: "The leader is sending the missing entries; requests are served in the meantime.",
+    doing: "The leader is sending the missing entries.",
+    reassurance: "Requests are served in the meantime.",
     partitions,
   }];
 }

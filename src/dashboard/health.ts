@@ -12,26 +12,28 @@ import {
   tieringFaults,
   unreachableMembers,
 } from "./faults.ts";
-import { dataPartitions, type Finding, type Tone } from "./finding.ts";
 import {
-  busyMembers,
+  capitalize,
+  dataPartitions,
+  type Finding,
+  STARTUP_GRACE_MS,
+  type Tone,
+} from "./finding.ts";
+import {
   farMembers,
   fewNodes,
   fewPartitions,
+  joiningMembers,
   leavingMembers,
   mixedVersions,
   movesInProgress,
-  unfitMoves,
   wrongClocks,
 } from "./notices.ts";
 import {
-  brokenLinks,
   describeTolerance,
   lostZones,
-  narrowLinks,
-  reducedRedundancy,
   saturatedLinks,
-  stalledDisks,
+  sharedConditions,
   unknownMembers,
   zoneAtRisk,
 } from "./partial_failures.ts";
@@ -52,8 +54,6 @@ interface Health {
 }
 
 const ORDER: readonly Tone[] = ["broken", "degraded", "busy", "note", "well"];
-/** Grace period in which a newly started node discovers its peers and the leaders. */
-const STARTUP_GRACE_MS = 10_000;
 
 export function summarizeHealth(whole: DashboardView): Health {
   const starting = startupStatus(whole);
@@ -61,35 +61,40 @@ export function summarizeHealth(whole: DashboardView): Health {
   const view = withoutReadReplicas(whole);
   const outages = leaderless(view);
   // Among findings of one tone, causes come before their effects.
-  const findings = [
+  const found = [
     ...lostZones(view, outages.every(({ tone }) => tone !== "broken")),
-    ...brokenLinks(view),
-    ...narrowLinks(view),
-    ...stalledDisks(view),
+    ...sharedConditions(view, "brokenLinks", "narrowLinks", "stalledDisks"),
     ...outages,
     ...lockedKeys(view),
     ...unreachableMembers(view),
     ...fullDisks(view),
     ...fullMemories(view),
-    ...unfitMoves(view),
+    ...sharedConditions(view, "unfitMoves"),
     ...damagedReplicas(view),
     ...tieringFaults(whole),
     ...saturatedLinks(whole),
     ...laggingReplicas(view),
     ...slowDisks(view),
-    ...reducedRedundancy(view),
+    ...sharedConditions(view, "slowFollowers", "stalledMoves", "belowReplication"),
     ...readReplicaFaults(whole),
     ...leavingMembers(whole),
     ...movesInProgress(view),
+    ...joiningMembers(view),
     ...unknownMembers(view),
     ...zoneAtRisk(view),
     ...wrongClocks(whole),
-    ...busyMembers(view),
+    ...sharedConditions(view, "overloaded", "slowCpus"),
     ...farMembers(view),
     ...mixedVersions(whole),
     ...fewNodes(view),
     ...fewPartitions(view),
   ].sort((a, b) => ORDER.indexOf(a.tone) - ORDER.indexOf(b.tone));
+  const isServing = found.every(({ tone }) => tone !== "broken");
+  const findings = found.map((finding) =>
+    isServing && finding.reassurance !== undefined
+      ? { ...finding, doing: `${finding.doing} ${finding.reassurance}`.trim() }
+      : finding
+  );
   const [first, ...more] = findings;
   if (first === undefined || first.tone === "note") {
     return { ...healthySummary(whole), more: findings };
@@ -122,14 +127,23 @@ function healthySummary(view: DashboardView): { tone: Tone; sentence: string; do
       doing: "It is waiting for the other initial members, or for the cluster that it should join.",
     };
   }
+  // The margin comes from reports of another age than the leaders, and applies stricter rules.
+  const { failures = 1, limit = "" } = view.tolerance?.tolerates.node ?? {};
+  if (failures < 0) {
+    return {
+      tone: "degraded",
+      sentence: `${capitalize(limit)}.`,
+      doing: "Its replicas respond, but too few of them are up to date.",
+    };
+  }
+  const isSettled = failures > 0 && view.partitions.every(({ leader }) => leader !== undefined);
   return {
     tone: "well",
     sentence: view.tolerance?.isSingleNode
       ? "The cluster is healthy, with one copy of the data."
       : "The cluster is healthy.",
-    doing: `${counted(view.members.length, "node")} and ${
-      counted(partitions, "partition")
-    }; every partition has a leader, and every replica keeps up with it. ${describeTolerance(view)}`
-      .trim(),
+    doing: `${counted(view.members.length, "node")} and ${counted(partitions, "partition")}${
+      isSettled ? "; every partition has a leader, and every replica keeps up with it" : ""
+    }. ${describeTolerance(view)}`.trim(),
   };
 }

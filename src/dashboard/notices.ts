@@ -1,9 +1,8 @@
 // Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
 // members, mixed versions and small clusters. All are pure functions.
 
-import { MORE_PARTITIONS_ADVICE } from "../base/views/load_view.ts";
-import { describeOverload } from "../base/views/overload_view.ts";
-import { type Finding, sinceLast } from "./finding.ts";
+import { describeIdleMembers } from "../base/views/conditions.ts";
+import { type Finding, isJoining, sinceLast, toFinding } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, describeMove, duration, isCopy, list } from "./format.ts";
 
@@ -11,8 +10,19 @@ import { bytes, counted, describeMove, duration, isCopy, list } from "./format.t
 const CLOCK_ERROR_MS = 1_000;
 /** Round-trip time that noticeably slows writes. It is a tenth of the election timeout. */
 const FAR_MS = 50;
+const STILL_SERVED = "All requests are still served.";
 
 // Operations in progress.
+
+export function joiningMembers(view: DashboardView): Finding[] {
+  return view.members.filter((member) => isJoining(view, member)).map(({ name }) => ({
+    tone: "busy",
+    what: `${name} is joining the cluster.`,
+    doing: "It holds no replicas yet.",
+    reassurance: STILL_SERVED,
+    members: [name],
+  }));
+}
 
 export function leavingMembers(view: DashboardView): Finding[] {
   return view.members.filter(({ state }) => state !== "active").map((member): Finding => {
@@ -30,7 +40,8 @@ export function leavingMembers(view: DashboardView): Finding[] {
       tone: "busy",
       what: `${name} is ${operation}: ${counted(replicas, "replica")} remaining.`,
       forMs: sinceLast(view, state, [name]),
-      doing: `They are moving to other nodes while all requests are served.${blockedText(view)}`,
+      doing: `They are moving to other nodes.${blockedText(view)}`,
+      reassurance: STILL_SERVED,
       members: [name],
     };
   });
@@ -41,24 +52,18 @@ function blockedText({ plan }: DashboardView): string {
   return reason === undefined ? "" : ` Blocked: ${reason}.`;
 }
 
-export function unfitMoves({ tolerance }: DashboardView): Finding[] {
-  const partitions = [...new Set(tolerance?.unfitMoves?.map(({ partition }) => partition))];
-  if (partitions.length === 0) return [];
-  const [{ partition, reason }] = tolerance!.unfitMoves!;
-  return [{
-    tone: "degraded",
-    what: `No member has room for a replica of ${
-      partitions.length === 1 ? `partition ${partition}` : counted(partitions.length, "partition")
-    }.`,
-    doing: `Partition ${partition} waits: ${reason}. Add a node or space, or delete keys.`,
-    partitions,
-  }];
-}
-
 export function movesInProgress(view: DashboardView): Finding[] {
-  const { moves, plan } = view;
-  if (moves.length === 0) return [];
-  const waiting = plan?.waiting ?? 0;
+  const { moves, plannedMoves = 0 } = view;
+  if (moves.length === 0) {
+    // Moves are spaced out, and the cluster is not at rest between two of them.
+    return plannedMoves === 0 ? [] : [{
+      tone: "busy",
+      what: "Replicas are being moved.",
+      doing: `${counted(plannedMoves, "step")} ${plannedMoves === 1 ? "remains" : "remain"}.`,
+      reassurance: STILL_SERVED,
+    }];
+  }
+  const waiting = view.plan?.waiting ?? 0;
   const [{ partition, to, from, behind, empty, sentBytes, sizeBytes }] = moves;
   const progress = sizeBytes !== undefined && sentBytes !== undefined
     ? `${bytes(sentBytes)} of ${bytes(sizeBytes)} sent.`
@@ -77,8 +82,8 @@ export function movesInProgress(view: DashboardView): Finding[] {
     doing: [
       moves.length === 1 ? progress : "",
       waiting === 0 ? "" : `${counted(waiting, "more step")} ${waiting === 1 ? "waits" : "wait"}.`,
-      "All requests are still served.",
     ].filter((part) => part !== "").join(" "),
+    reassurance: STILL_SERVED,
     partitions: moves.map((move) => move.partition),
   }];
 }
@@ -98,24 +103,6 @@ export function wrongClocks(view: DashboardView): Finding[] {
       members: [name],
     }];
   });
-}
-
-export function busyMembers({ tolerance }: DashboardView): Finding[] {
-  const { overloaded = [], slowCpus = [] } = tolerance ?? {};
-  return [
-    ...overloaded.map((one): Finding => ({
-      tone: "degraded",
-      what: `${one.name} is overloaded: ${describeOverload(one)}.`,
-      doing: "It serves what it can. If this lasts, add CPU time or nodes, or send less.",
-      members: [one.name],
-    })),
-    ...slowCpus.map((name): Finding => ({
-      tone: "degraded",
-      what: `${name} has much less CPU time than the other members.`,
-      doing: "It gives up its leaderships, and tries again later.",
-      members: [name],
-    })),
-  ];
 }
 
 export function farMembers({ members }: DashboardView): Finding[] {
@@ -147,15 +134,7 @@ export function mixedVersions({ members }: DashboardView): Finding[] {
 }
 
 export function fewPartitions({ idleMembers = [] }: DashboardView): Finding[] {
-  if (idleMembers.length === 0) return [];
-  return [{
-    tone: "note",
-    what: `${list(idleMembers)} ${
-      idleMembers.length === 1 ? "leads" : "lead"
-    } nothing, because there are fewer partitions than nodes.`,
-    doing: MORE_PARTITIONS_ADVICE,
-    members: idleMembers,
-  }];
+  return idleMembers.length === 0 ? [] : [toFinding(describeIdleMembers(idleMembers), "note")];
 }
 
 export function fewNodes(view: DashboardView): Finding[] {

@@ -1,9 +1,10 @@
 // Health checks for failures that are not those of one whole node: lost zones, broken links,
 // stalled disks and members whose state is unknown. All are pure functions.
 
+import { type Condition, listConditions } from "../base/views/conditions.ts";
 import { describeMargins, lacksReplicas } from "../base/views/tolerance_view.ts";
-import { capitalize, type Finding, isUnreachable } from "./finding.ts";
-import { counted, list, partitionsText } from "./format.ts";
+import { capitalize, type Finding, isUnreachable, toFinding } from "./finding.ts";
+import { duration, list } from "./format.ts";
 import type { DashboardView } from "./view.ts";
 
 /** Returns a sentence on what else may fail, or "" if that is unknown. */
@@ -36,40 +37,36 @@ export function lostZones(view: DashboardView, isServing: boolean): Finding[] {
     tone: isServing ? "degraded" : "broken",
     what: `${zones.length === 1 ? `Zone ${zones[0]} is` : `Zones ${list(zones)} are`} unreachable.`,
     forMs: forMs || undefined,
-    doing: `${list(names)} do not respond. ${isServing ? "All requests are served. " : ""}${
-      describeTolerance(view)
-    }`.trim(),
+    doing: `${list(names)} do not respond. ${describeTolerance(view)}`.trim(),
+    reassurance: "All requests are served.",
     members: names,
   }];
 }
 
-export function brokenLinks(view: DashboardView): Finding[] {
-  const links = view.tolerance?.brokenLinks ?? [];
-  if (links.length === 0) return [];
-  const pairs = links.map(({ between }) => between.join("–"));
-  const cut = pairs.filter((_, i) => !links[i].isRelayed);
-  return [{
-    tone: cut.length > 0 ? "broken" : "degraded",
-    what: links.length === 1
-      ? `The link between ${list(links[0].between)} is broken.`
-      : `${counted(links.length, "link")} are broken: ${list(pairs)}.`,
-    forMs: Math.max(...links.map(({ forMs }) => forMs)),
-    doing: `${
-      cut.length === 0
-        ? "Another node relays the traffic, and leaders move to well-connected nodes."
-        : `No node relays ${list(cut)}, so requests there can fail.`
-    } ${describeTolerance(view)}`,
-    members: [...new Set(links.flatMap(({ between }) => between))],
-  }];
-}
+/** The conditions that cost the cluster redundancy, so that the banner says how much is left. */
+const REDUCES_MARGIN: readonly Condition["kind"][] = [
+  "brokenLinks",
+  "stalledDisks",
+  "slowFollowers",
+];
 
-export function narrowLinks({ tolerance }: DashboardView): Finding[] {
-  return (tolerance?.narrowLinks ?? []).map(({ name, to }) => ({
-    tone: "degraded",
-    what: `The link from ${name} to ${list(to)} was too narrow for the writes.`,
-    doing: `${name} has given up the lead for ten minutes. Check its network, or write less.`,
-    members: [name],
-  }));
+/** Reports the conditions of these kinds in the words of `kv status`. */
+export function sharedConditions(view: DashboardView, ...kinds: Condition["kind"][]): Finding[] {
+  const { tolerance } = view;
+  if (tolerance === undefined) return [];
+  const isBroken = ({ kind, members }: Condition) =>
+    kind === "stalledDisks" && tolerance.tolerates.node.failures < 0 ||
+    kind === "brokenLinks" &&
+      tolerance.brokenLinks.some(({ between, isRelayed }) => between === members && !isRelayed);
+  return listConditions(tolerance, duration)
+    .filter(({ kind }) => kinds.includes(kind))
+    .filter(({ kind }) => kind !== "belowReplication" || lacksReplicas(tolerance))
+    .map((condition) => {
+      const finding = toFinding(condition, isBroken(condition) ? "broken" : "degraded");
+      return REDUCES_MARGIN.includes(condition.kind)
+        ? { ...finding, doing: `${finding.doing} ${describeTolerance(view)}` }
+        : finding;
+    });
 }
 
 export function saturatedLinks({ members }: DashboardView): Finding[] {
@@ -82,19 +79,6 @@ export function saturatedLinks({ members }: DashboardView): Finding[] {
       ? `${names[0]} lags, because its link is at its limit.`
       : `${list(names)} lag, because their links are at their limits.`,
     doing: "Data crosses as fast as the link allows. If this lasts, add bandwidth or write less.",
-    members: names,
-  }];
-}
-
-export function stalledDisks(view: DashboardView): Finding[] {
-  const names = view.tolerance?.stalledDisks ?? [];
-  if (names.length === 0) return [];
-  return [{
-    tone: view.tolerance!.tolerates.node.failures < 0 ? "broken" : "degraded",
-    what: names.length === 1
-      ? `The disk of ${names[0]} has stalled.`
-      : `The disks of ${list(names)} have stalled.`,
-    doing: `Syncs do not complete, so leaders move to other nodes. ${describeTolerance(view)}`,
     members: names,
   }];
 }
@@ -114,39 +98,6 @@ export function unknownMembers({ members, tolerance }: DashboardView): Finding[]
     doing: "A node that does not report counts as failed.",
     members: names,
   }];
-}
-
-/** Reports the remaining faults for which `kv status` calls a cluster degraded. */
-export function reducedRedundancy(view: DashboardView): Finding[] {
-  const { tolerance } = view;
-  if (tolerance === undefined) return [];
-  const { slowFollowers = [], stalledMoves = [], belowReplication } = tolerance;
-  const findings = slowFollowers.map((name): Finding => ({
-    tone: "degraded",
-    what: `${name} cannot keep up with the writes.`,
-    doing: `It counts as failed: check its disk and network. ${describeTolerance(view)}`,
-    members: [name],
-  }));
-  if (stalledMoves.length > 0) {
-    const partitions = stalledMoves.map(({ partition }) => partition);
-    findings.push({
-      tone: "degraded",
-      what: `The move of ${partitionsText(partitions)} has stalled.`,
-      doing: "A move without progress is cancelled once its partition has a majority.",
-      partitions,
-    });
-  }
-  if (lacksReplicas(tolerance)) {
-    const { partitions, voters, replication } = belowReplication!;
-    findings.push({
-      tone: "degraded",
-      what: `${counted(partitions, "partition")} ${
-        partitions === 1 ? "is" : "are"
-      } below the replication factor of ${replication}.`,
-      doing: `The weakest has ${counted(voters, "replica")}. Each replica needs a node of its own.`,
-    });
-  }
-  return findings;
 }
 
 /** Notes a layout in which one zone holds a majority, although all members work. */

@@ -205,6 +205,8 @@ export interface DashboardView {
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];
+  /** Number of moves that were yet to begin at the last planning pass. Omitted if none were. */
+  readonly plannedMoves?: number | undefined;
   /** Queued and blocked rebalancing steps. Only the meta group's leader knows them. */
   readonly plan?: {
     readonly waiting: number;

@@ -50,7 +50,10 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   const status = (...args: string[]) => run(["status", ...args, "-e", node.url]);
   const { code, out } = await status("-o", "table", "--require", "node");
   assertEquals(code, 0);
-  assertMatch(out, /^Tolerates +1 node, 0 zones\n[^]*no response from n4\nLinks +n1 and n2 /);
+  assertMatch(
+    out,
+    /^Tolerates +1 node, 0 zones\n[^]*no response from n4\nLinks +the link between n1 and n2 /,
+  );
   const zone = await status("--require", "zone");
   assertEquals([zone.code, zone.err.includes(limit)], [5, true]);
   assertEquals((await status("--require", "host")).code, 5);
@@ -66,7 +69,10 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   Object.assign(view, { unfitMoves: [{ partition: 3, reason, missingBytes: 42_000_000 }] });
   assertMatch((await status("-o", "table")).out, /\nMoves +partition 3 does not fit: n2 .* 41 MiB/);
   Object.assign(view, { narrowLinks: [{ name: "n1", to: ["n2", "n3"] }] });
-  assertMatch((await status("-o", "table")).out, /\n +the link from n1 to n2, n3 was too narrow/);
+  assertMatch(
+    (await status("-o", "table")).out,
+    /\n +the link from n1 to n2 and n3 was too narrow/,
+  );
   const overloaded = [{ name: "n2", waiting: 840, delayMs: 1200, rejected: 7 }];
   Object.assign(view, { overloaded, slowCpus: ["n3"] });
   assertMatch(

@@ -84,9 +84,10 @@ const CASES: readonly {
   {
     name: "leadership is being transferred",
     view: withPartitions(HEALTHY, of(3), () => ({ leader: undefined, leaderlessMs: 4 })),
-    tone: "busy",
-    sentence: "Partition 3 is changing its leader.",
-    doing: "a few milliseconds",
+    tone: "well",
+    sentence: "The cluster is healthy.",
+    doing: "3 nodes and 8 partitions.",
+    more: ["Partition 3 is changing its leader."],
   },
   {
     name: "a leader was just lost and a voter is unreachable",
@@ -101,7 +102,7 @@ const CASES: readonly {
   },
   {
     name: "the meta group has no leader",
-    view: withPartitions(HEALTHY, of(0), () => ({ leader: undefined })),
+    view: withPartitions(HEALTHY, of(0), () => ({ leader: undefined, leaderlessMs: 900 })),
     tone: "broken",
     sentence: "The meta group has no leader.",
     doing: "electing a new leader",
@@ -179,7 +180,7 @@ const CASES: readonly {
     view: withMember(HEALTHY, "n3", { memoryFill: 0.937 }),
     tone: "degraded",
     sentence: "The memory of n3 is almost full (93\u00a0%).",
-    doing: "at 100\u00a0% writes that store values are rejected",
+    doing: "At 100\u00a0% writes that store values are rejected",
   },
   {
     name: "memory is full on a node with replicas",
@@ -396,8 +397,8 @@ const CASES: readonly {
       },
     },
     tone: "degraded",
-    sentence: "No member has room for a replica of partition 3.",
-    doing: "Partition 3 waits: n2 needs 41 MiB more. Add a node or space, or delete keys.",
+    sentence: "Partition 3 does not fit: n2 needs 41 MiB more.",
+    doing: "Add a node or space, or delete keys.",
   },
   {
     name: "a partition is moving",
@@ -426,7 +427,7 @@ const CASES: readonly {
     })),
     tone: "busy",
     sentence: "A replica of partition 6 is catching up.",
-    doing: "requests are served",
+    doing: "Requests are served",
   },
   {
     name: "a clock is wrong",
@@ -509,4 +510,40 @@ Deno.test("the replicas of a lost host are not promised to the two other hosts",
   );
   const { doing, more } = summarizeHealth(view);
   assertStringIncludes([doing, ...more.map((one) => one.doing)].join(), "wait for a third host");
+});
+
+const withMargin = (failures, limit) => ({
+  ...HEALTHY,
+  tolerance: {
+    tolerates: { node: { failures, limit } },
+    brokenLinks: [],
+    stalledDisks: [],
+    silent: [],
+  },
+});
+
+Deno.test("the banner does not vouch for leaders or health against the margin beside them", () => {
+  const { doing } = summarizeHealth(withMargin(0, "without n1, partition 3 has no leader"));
+  assert(!doing.includes("every partition has a leader"), doing);
+  const { tone, sentence } = summarizeHealth(withMargin(-1, "partition 3 has no working majority"));
+  assertEquals([tone, sentence], ["degraded", "Partition 3 has no working majority."]);
+});
+
+Deno.test("between two moves the cluster is working, and serves all requests unless it does not", () => {
+  const moving = { ...HEALTHY, plannedMoves: 2 };
+  const { tone, doing } = summarizeHealth(moving);
+  assertEquals([tone, doing], ["busy", "2 steps remain. All requests are still served."]);
+  const { more } = summarizeHealth(
+    withPartitions(moving, of(3), () => ({ leader: undefined, leaderlessMs: 900 })),
+  );
+  assertEquals(more.map(({ doing }) => doing), ["2 steps remain."]);
+});
+
+Deno.test("a new member that does not respond yet is joining, but only at first", () => {
+  const members = [...HEALTHY.members, member("n4", { reachable: false, replicas: 0, leads: 0 })];
+  const findTone = (agoMs) => {
+    const joined = { atMs: HEALTHY.atMs - agoMs, kind: "joined", member: "n4", partitions: [] };
+    return summarizeHealth({ ...HEALTHY, members, happenings: [joined] }).tone;
+  };
+  assertEquals([findTone(500), findTone(60_000)], ["busy", "degraded"]);
 });

@@ -75,7 +75,3 @@ export function findSoleLeader(
   if (leaderPlacement?.placement !== "gathered" || members.length === 1) return undefined;
   return members.find(({ nodeId }) => routing.every(({ leader }) => leader === nodeId))?.name;
 }
-
-/** Advice for a cluster that has idle members. */
-export const MORE_PARTITIONS_ADVICE =
-  "To spread the load further, migrate to a cluster with more partitions.";

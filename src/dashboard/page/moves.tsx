@@ -44,7 +44,7 @@ export function Moves({ live, view }: { live: Live; view: DashboardView }) {
       title="Moves"
       note={`${counted(moves.length, "partition")} moving${
         waiting === 0 ? "" : `, ${counted(waiting, "step")} queued`
-      }; all requests are still served`}
+      }`}
     >
       <div class="card moves">
         {moves.slice(0, SHOWN_MAX).map((move) => {

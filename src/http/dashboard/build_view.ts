@@ -109,6 +109,7 @@ export function composeView(parts: ViewInputs): DashboardView {
     moves: cluster.moves
       .filter(({ partition }) => partition !== META_PARTITION)
       .map((move) => moveRow(move, fresh, nameOf)),
+    plannedMoves: fresh.values().find(({ report }) => report.plannedMoves)?.report.plannedMoves,
     ...(cluster.plan === undefined ? {} : { plan: cluster.plan }),
     happenings: listEventRows(parts.happenings, cluster.routing.length, nameOf),
   };

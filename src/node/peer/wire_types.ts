@@ -418,6 +418,7 @@ export interface WireReportResponse {
   dead?: string[];
   stalledMoves?: { partition: number; to: string[]; isCancelled: boolean }[];
   unfitMoves?: { partition: number; reason: string; missingBytes: number }[];
+  plannedMoves?: number;
   work: Record<
     "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply",
     {

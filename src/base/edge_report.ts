@@ -16,8 +16,16 @@ export const EDGE_PROBLEMS = [
 ] as const;
 export type EdgeProblem = typeof EDGE_PROBLEMS[number];
 
+/** The problems that a report can have. "stopped" marks a proxy's last report. */
+export const REPORTED_PROBLEMS = [...EDGE_PROBLEMS, "stopped"] as const;
+type ReportedProblem = typeof REPORTED_PROBLEMS[number];
+
 /** The nearest words that a node of 0.10.0 knows. It would take any other for "following". */
-const OLDER_WORDS: Partial<Record<EdgeProblem, string>> = { behind: "loading", incomplete: "-" };
+const OLDER_WORDS: Partial<Record<ReportedProblem, string>> = {
+  behind: "loading",
+  incomplete: "-",
+  stopped: "unreachable",
+};
 
 export interface EdgeReport {
   /** The proxy's `--name`. */
@@ -27,7 +35,7 @@ export interface EdgeReport {
   readonly ageMs: number | null;
   /** Whether a whole copy is on disk, and the disk takes its changes. */
   readonly durable: boolean;
-  readonly problem?: EdgeProblem | undefined;
+  readonly problem?: ReportedProblem | undefined;
   /** Number of keys in the copy. A proxy or a node of 0.10.0 omits it. */
   readonly keys?: number | undefined;
 }
@@ -47,11 +55,31 @@ export interface EdgesView {
   readonly unknown: readonly string[];
 }
 
+/** The response of `POST /cluster/edges/forget`. */
+export interface ForgetResult {
+  /** Number of proxies that had the name. */
+  readonly count: number;
+  /** Names of the members that have not confirmed it. */
+  readonly unknown: readonly string[];
+}
+
 /** Age above which a report means silence. It is more than two of a proxy's longest polls. */
 export const EDGE_SILENT_MS = 120_000;
 
-export function describeEdgeState(edge: HeardEdge): "following" | "silent" | EdgeProblem {
-  return edge.reportAgeMs > EDGE_SILENT_MS ? "silent" : edge.problem ?? "following";
+export function describeEdgeState(edge: HeardEdge): "following" | "silent" | ReportedProblem {
+  const isSilent = edge.reportAgeMs > EDGE_SILENT_MS && edge.problem !== "stopped";
+  return isSilent ? "silent" : edge.problem ?? "following";
+}
+
+/** Returns whether a proxy has stopped or is silent. */
+export function isEdgeAbsent(edge: HeardEdge): boolean {
+  return edge.problem === "stopped" || edge.reportAgeMs > EDGE_SILENT_MS;
+}
+
+/** Returns the age of a proxy's copy. That of an absent proxy has grown since its last report. */
+export function findCopyAgeMs(edge: HeardEdge): number | undefined {
+  if (edge.ageMs === null) return undefined;
+  return edge.ageMs + (isEdgeAbsent(edge) ? edge.reportAgeMs : 0);
 }
 
 export function encodeEdgeReport(report: EdgeReport): string {
@@ -61,8 +89,8 @@ export function encodeEdgeReport(report: EdgeReport): string {
   return [...words, keys ?? "-", ...olderWord ? [problem] : []].join(" ");
 }
 
-function findProblem(word: string | undefined): EdgeProblem | undefined {
-  return EDGE_PROBLEMS.find((known) => known === word);
+function findProblem(word: string | undefined): ReportedProblem | undefined {
+  return REPORTED_PROBLEMS.find((known) => known === word);
 }
 
 /** Returns undefined if the header is malformed. Later versions may append fields. */

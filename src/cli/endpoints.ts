@@ -40,15 +40,16 @@ export function toBaseUrl(address: string, scheme = "http:"): string {
   return completeAddress(address, scheme).replace(/\/+$/, "");
 }
 
-/** Sends a GET request to one node. Reports failures in the result and never throws. */
+/** Sends one node a GET, or a POST of `document`. Reports failures in the result and never throws. */
 export async function queryNode<T>(
   context: Context,
   endpoint: Endpoint,
   path: string,
   timeoutMs = context.timeoutMs,
+  document?: object,
 ): Promise<NodeResponse<T>> {
   const { via, name } = endpoint;
-  const query = (endpoint: Endpoint) => queryUrl<T>(context, endpoint, path, timeoutMs);
+  const query = (endpoint: Endpoint) => queryUrl<T>(context, endpoint, path, timeoutMs, document);
   if (via === undefined) return await query(endpoint);
   const [own, other] = await Promise.all([query(endpoint), query({ url: via, name })]);
   return own.status === 0 ? other : own;
@@ -59,13 +60,16 @@ async function queryUrl<T>(
   endpoint: Endpoint,
   path: string,
   timeoutMs: number,
+  document: object | undefined,
 ): Promise<NodeResponse<T>> {
   const startedMs = performance.now();
   const took = () => performance.now() - startedMs;
   try {
     const response = await fetch(`${endpoint.url}${path}`, {
       signal: AbortSignal.timeout(Math.min(timeoutMs, TIMER_MS_MAX)),
+      ...document && { method: "POST", body: JSON.stringify(document) },
       headers: {
+        ...document && { "content-type": "application/json" },
         "pontoon-timeout-ms": String(Math.max(1, Math.floor(Math.min(timeoutMs, 60_000)))),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
       },

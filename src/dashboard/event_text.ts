@@ -105,6 +105,12 @@ export function describeEvent(event: EventRow): EventText {
           count > 1 ? `, the worst of ${count}` : ""
         }`,
       };
+    case "edge-silent":
+      return { tone: "bad", text: `The edge proxy ${member} fell silent` };
+    case "edge-stopped":
+      return { tone: "change", text: `The edge proxy ${member} stopped` };
+    case "edge-back":
+      return { tone: "good", text: `The edge proxy ${member} reports again` };
     default:
       return { tone: "plain", text: `${member}: ${kind}` };
   }

@@ -20,6 +20,7 @@ import {
   type Tone,
 } from "./finding.ts";
 import {
+  absentEdges,
   farMembers,
   fewNodes,
   fewPartitions,
@@ -81,6 +82,7 @@ export function summarizeHealth(whole: DashboardView): Health {
     ...movesInProgress(view),
     ...joiningMembers(view),
     ...unknownMembers(view),
+    ...absentEdges(view),
     ...zoneAtRisk(view),
     ...wrongClocks(whole),
     ...sharedConditions(view, "overloaded", "slowCpus"),

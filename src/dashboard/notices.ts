@@ -1,15 +1,18 @@
 // Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
-// members, mixed versions and small clusters. All are pure functions.
+// members, absent edge proxies, mixed versions and small clusters. All are pure functions.
 
+import { describeEdgeState } from "../base/edge_report.ts";
 import { describeIdleMembers } from "../base/views/conditions.ts";
 import { type Finding, isJoining, sinceLast, toFinding } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
-import { bytes, counted, describeMove, duration, isCopy, list } from "./format.ts";
+import { bytes, counted, describeMove, duration, isCopy, list, number } from "./format.ts";
 
 /** Clock offset at which a notice is shown. */
 const CLOCK_ERROR_MS = 1_000;
 /** Round-trip time that noticeably slows writes. It is a tenth of the election timeout. */
 const FAR_MS = 50;
+/** Absent edge proxies that the banner names. */
+const EDGES_NAMED_MAX = 3;
 const STILL_SERVED = "All requests are still served.";
 
 // Operations in progress.
@@ -89,6 +92,24 @@ export function movesInProgress(view: DashboardView): Finding[] {
 }
 
 // Informational notices.
+
+/** A proxy is no member, so its absence is no fault of the cluster. */
+export function absentEdges({ edges }: DashboardView): Finding[] {
+  if (!edges?.absentCount) return [];
+  const { rows, absentCount } = edges;
+  const [first] = rows;
+  const names = rows.slice(0, Math.min(absentCount, EDGES_NAMED_MAX)).map(({ name }) => name);
+  if (absentCount > names.length) names.push(`${number(absentCount - names.length)} more`);
+  const state = describeEdgeState(first) === "stopped" ? "has stopped" : "is silent";
+  return [{
+    tone: "note",
+    what: absentCount === 1
+      ? `The edge proxy ${first.name} ${state}.`
+      : `The edge proxies ${list(names)} are silent or have stopped.`,
+    forMs: absentCount === 1 ? first.reportAgeMs : undefined,
+    doing: "The cluster is not affected, but readers at such a site may get old data or none.",
+  }];
+}
 
 export function wrongClocks(view: DashboardView): Finding[] {
   return view.members.flatMap((member): Finding[] => {

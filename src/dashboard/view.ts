@@ -3,6 +3,7 @@
 
 import type { MemoryUse } from "../base/views/memory_accounts.ts";
 import type { CacheRule } from "../base/cache_rules.ts";
+import type { HeardEdge } from "../base/edge_report.ts";
 import type { LoadCounts } from "../base/views/load_view.ts";
 import type { ResponseCounts } from "../base/views/response_counts.ts";
 import type { TieringView } from "../base/views/tiering_view.ts";
@@ -157,7 +158,7 @@ export interface MoveRow {
 export interface EventRow {
   readonly atMs: number;
   readonly kind: string;
-  /** Name of the affected member. */
+  /** Name of the affected member or edge proxy. */
   readonly member: string;
   readonly count: number;
   readonly partitions: readonly number[];
@@ -172,6 +173,17 @@ export interface EventRow {
   readonly durationMs?: number;
   readonly to?: readonly string[];
   readonly from?: readonly string[];
+}
+
+export interface EdgeSummary {
+  /** The newest reports of some proxies. The absent ones come first, and the following ones last. */
+  readonly rows: readonly HeardEdge[];
+  readonly count: number;
+  readonly followingCount: number;
+  /** Number of proxies that are silent or have stopped. */
+  readonly absentCount: number;
+  /** Names of the members whose reports are missing. */
+  readonly unknown: readonly string[];
 }
 
 export interface DashboardView {
@@ -200,8 +212,8 @@ export interface DashboardView {
    * The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes.
    */
   readonly caches?: readonly CacheRule[] | undefined;
-  /** Whether edge proxies have reported. `GET /cluster/edges` lists them. */
-  readonly hasEdges?: true;
+  /** Omitted if no edge proxy has reported, or if the reader's token is limited to prefixes. */
+  readonly edges?: EdgeSummary | undefined;
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];

@@ -1,12 +1,12 @@
 // The monitoring interface of a node: metrics, health checks and views of the cluster.
 
 import type { CacheRule } from "../base/cache_rules.ts";
-import type { EdgesView } from "../base/edge_report.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
 import type { Settings } from "../base/views/settings_view.ts";
 import type { ToleranceView } from "../base/views/tolerance_view.ts";
 import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api/api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
+import type { EdgeExchange } from "./report/edge_exchange.ts";
 import type { EdgeReports } from "./report/edge_reports.ts";
 import type { ClusterEvent } from "./report/event_log.ts";
 import type { ProxySupport } from "./report/proxy_support.ts";
@@ -29,9 +29,9 @@ export interface OverviewSource {
   follow(onChange: () => void): () => void;
   /** The reports of the edge proxies that poll this node. */
   readonly edges: Pick<EdgeReports, "record" | "list">;
-  /** Returns the newest report of each edge proxy. Queries all members. */
-  fetchEdges(): Promise<EdgesView>;
   readonly proxySupport: Pick<ProxySupport, "isComplete">;
+  /** The reports of edge proxies at all members. */
+  readonly edgeExchange: Pick<EdgeExchange, "fetch">;
 }
 
 /** Status of the node and its cluster. No method throws. */

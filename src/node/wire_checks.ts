@@ -4,7 +4,6 @@
 // An error here means that a change to an internal type would change the peer protocol. Undo the
 // change, convert to the wire type in the codec, or extend the wire type in a compatible way.
 
-import type { HeardEdge } from "../base/edge_report.ts";
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api/api_types.ts";
@@ -13,6 +12,7 @@ import type { CacheReportResponse } from "./peer/cache_codec.ts";
 import type { RequestKind } from "./peer/peer_codec.ts";
 import type { ManyReadPiece } from "./peer/read_many_codec.ts";
 import type { KeySample } from "./report/hot_keys.ts";
+import type { EdgeCopy } from "./report/edge_reports.ts";
 import type { NodeReport } from "./report/node_report.ts";
 import type { ReservationResponse } from "./peer/reservation_codec.ts";
 import type { LeadsResponse } from "./cluster/health/member_polls.ts";
@@ -99,7 +99,7 @@ export type WireChecks = [
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
   AssertNone<Difference<LeadsResponse, Wire.WireLeadsResponse>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
-  AssertNone<Difference<{ edges: HeardEdge[] }, Wire.WireEdgesResponse>>,
+  AssertNone<Difference<EdgeCopy, Wire.WireEdgesResponse>>,
   AssertNone<Difference<KeySample, Wire.WireHotKeysResponse>>,
   AssertNone<Difference<ControlRequest, Wire.WireControlRequest>>,
   AssertNone<Difference<ControlResponse, Wire.WireControlResponse>>,

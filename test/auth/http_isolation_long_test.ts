@@ -132,6 +132,7 @@ const FOR_ADMINS: readonly Case[] = [
   ["POST", `/cluster/partitions/${PARTITION}/zone`, { preferredZone: "a" }],
   ["POST", `/cluster/partitions/${PARTITION}/abandon`, {}],
   ["POST", "/cluster/hot", {}],
+  ["POST", "/cluster/edges/forget", { name: "shop" }],
   ["GET", "/cluster/settings"],
 ];
 

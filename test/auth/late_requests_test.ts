@@ -79,6 +79,7 @@ const ADMIN_DOCUMENTS: Record<string, unknown> = {
   "/cluster/partitions/{partition}/zone": { preferredZone: "a" },
   "/cluster/partitions/{partition}/abandon": {},
   "/cluster/hot": {},
+  "/cluster/edges/forget": { name: "shop" },
   "/cluster/edits": {},
 };
 const QUERIES: Record<string, string> = { "/cluster/edits": "?key64=YQ&type=a%2Fb&since=1" };

@@ -201,6 +201,7 @@ const CALLS: readonly Call[] = [
   get("/openapi.json"),
   post("/cluster/members", { action: "add", peer: "127.0.0.1:8104" }),
   post("/cluster/members", { action: "add" }, 400),
+  post("/cluster/edges/forget", { name: "shop" }),
   post("/cluster/hot", { durationMs: 1 }),
   post("/cluster/level", { action: "raise" }),
   post("/cluster/leaders", { placement: "gathered" }),

@@ -198,6 +198,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "GET /cluster/edges": [get("/cluster/edges", "keys")],
   "GET /cluster/hash": [get("/cluster/hash", "keys")],
   "POST /cluster/members": document("/cluster/members", { action: "drain", node: "none" }),
+  "POST /cluster/edges/forget": document("/cluster/edges/forget", { name: "shop" }),
   "POST /cluster/hot": document("/cluster/hot", { durationMs: 1 }),
   "POST /cluster/level": document("/cluster/level", { action: "raise" }),
   "POST /cluster/leaders": document("/cluster/leaders", { placement: "auto" }),

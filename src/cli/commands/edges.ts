@@ -1,44 +1,61 @@
-// Implements `kv edges`, which lists the newest report of each edge proxy.
+// Implements `kv edges`, which lists the newest report of each edge proxy, and `kv edges forget`.
 
 import type { Command } from "commander";
-import { describeEdgeState, type EdgesView } from "../../base/edge_report.ts";
+import {
+  describeEdgeState,
+  type EdgesView,
+  findCopyAgeMs,
+  type ForgetResult,
+} from "../../base/edge_report.ts";
 import type { Context, Run } from "../context.ts";
 import { chooseRejection, type NodeResponse, queryNode, toBaseUrl } from "../endpoints.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { durationText, printable, tableLines } from "../format.ts";
 
 export function addEdgesCommand(program: Command, run: Run): void {
-  program.command("edges").summary("list the edge proxies")
+  const edges = program.command("edges").summary("list the edge proxies")
     .description(
       "Lists the newest report of each edge proxy that has polled in the last day. Needs the role read, for all keys.",
     )
     .action(run(listEdges));
+  edges.command("forget").argument("<name>", "the proxy's --name")
+    .description(
+      "Stops listing a proxy, until it reports again. Needs the role admin, for all keys.",
+    )
+    .action(run(forgetEdge));
 }
 
-/** Any node gathers the reports of all, so the first response is enough. */
-async function fetchEdges(context: Context): Promise<EdgesView> {
-  const failures: NodeResponse<EdgesView>[] = [];
+/** Any node asks all others, so the first response is enough. `verb` is for the error. */
+async function askAnyNode<T>(
+  context: Context,
+  verb: string,
+  path: string,
+  document?: object,
+): Promise<T> {
+  const failures: NodeResponse<T>[] = [];
   for (const name of context.endpoints) {
     const endpoint = { url: toBaseUrl(name), name };
-    const response = await queryNode<EdgesView>(context, endpoint, "/cluster/edges");
+    const response = await queryNode<T>(context, endpoint, path, context.timeoutMs, document);
     if (response.body !== undefined) return response.body;
     failures.push(response);
   }
   const { endpoint, status, error } = chooseRejection(failures);
+  if (status === 404) throw new Exit(EXIT.error, `${endpoint.name} is too old for this command`);
   const code = status >= 400 && status < 500 ? EXIT.error : EXIT.unavailable;
-  throw new Exit(code, `Cannot list the edge proxies of ${endpoint.name}: ${error}`);
+  throw new Exit(code, `Cannot ${verb} the edge proxies of ${endpoint.name}: ${error}`);
 }
 
 async function listEdges(context: Context): Promise<void> {
-  const { edges, unknown } = await fetchEdges(context);
+  const { edges, unknown } = await askAnyNode<EdgesView>(context, "list", "/cluster/edges");
   if (unknown.length > 0) {
     context.note(`The reports at ${unknown.join(", ")} are unknown: silent or too old.`);
   }
+  const formatAge = (ageMs?: number) => ageMs === undefined ? "-" : durationText(ageMs);
   const rows = edges.map((edge) => ({
     name: edge.name,
     state: describeEdgeState(edge),
     reported: `${durationText(edge.reportAgeMs)} ago`,
-    copyAge: edge.ageMs === null ? "-" : durationText(edge.ageMs),
+    copyAge: formatAge(findCopyAgeMs(edge)),
     durable: edge.durable ? "yes" : "no",
     version: edge.version,
     token: printable(edge.token ?? "-"),
@@ -50,4 +67,18 @@ async function listEdges(context: Context): Promise<void> {
     for (const row of rows) context.print(Object.values(row).join("\t"));
   } else if (rows.length === 0) context.note("No edge proxy has reported.");
   else for (const line of tableLines(rows)) context.print(line);
+}
+
+async function forgetEdge(context: Context, [name]: string[]): Promise<void> {
+  const result = await askAnyNode<ForgetResult>(context, "change", "/cluster/edges/forget", {
+    name,
+  });
+  if (result.count === 0) {
+    throw new Exit(EXIT.notFound, `No edge proxy is named ${printable(name)}`);
+  }
+  if (context.form() === "json") context.printJson({ ...result });
+  else context.note(`Forgot ${name}. Its token stays valid.`);
+  if (result.unknown.length > 0) {
+    context.note(`It may still be listed at ${result.unknown.join(", ")}: silent or too old.`);
+  }
 }

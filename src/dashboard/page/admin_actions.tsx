@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The dashboard's admin actions (transfer, move, drain, remove, activate and add), and the
+// The dashboard's admin actions (transfer, move, drain, remove, activate, add and forget), and the
 // confirmation step that explains an action before it runs.
 
 import type { Child } from "hono/jsx";
@@ -109,6 +109,17 @@ export function addAction(peer: string): AdminAction {
     confirm: "Add the node",
     path: "/cluster/members",
     document: { action: "add", peer },
+  };
+}
+
+export function forgetEdgeAction(name: string): AdminAction {
+  return {
+    label: "Forget",
+    meaning: `The edge proxy ${name} is no longer listed, unless it reports again. ` +
+      "Its token stays valid.",
+    confirm: `Forget ${name}`,
+    path: "/cluster/edges/forget",
+    document: { name },
   };
 }
 

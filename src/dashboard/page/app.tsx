@@ -207,7 +207,7 @@ function Cluster({ live, view }: { live: Live; view: DashboardView }) {
       <PartitionMap live={live} view={view} />
       <SlotStrips live={live} view={view} />
       <Members view={view} />
-      {view.hasEdges ? <Edges /> : null}
+      {view.edges?.count ? <Edges edges={view.edges} /> : null}
       <Caches view={view} />
       <Tiering view={view} />
       <Charts live={live} />

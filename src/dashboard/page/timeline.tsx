@@ -19,7 +19,7 @@ export function Timeline({ view }: { view: DashboardView }) {
     <Section
       id="events"
       title="Events"
-      note="Outages, elections, membership changes, moves and disk warnings reported by the nodes"
+      note="Outages, elections, membership changes, moves, disk warnings and absent edge proxies"
       side={newest.length <= SHOWN ? undefined : (
         <button type="button" onClick={() => setAll(!all)}>
           {all ? "Fewer" : `All ${newest.length}`}

@@ -92,6 +92,11 @@ export class Upstream {
     return token === undefined ? {} : { authorization: `Bearer ${token}` };
   }
 
+  /** The connections of the current upstream, if there is one. */
+  get pool(): UpstreamPool | undefined {
+    return this.#verified?.pool;
+  }
+
   /** Returns the current upstream, or searches for one. Rejects with `FollowError`. */
   connect(): VerifiedUpstream | Promise<VerifiedUpstream> {
     return this.#verified ??

@@ -104,7 +104,6 @@ export function composeView(parts: ViewInputs): DashboardView {
     idleMembers: findIdleMembers(cluster),
     soleLeader: findSoleLeader(cluster),
     ...parts.caches?.length ? { caches: toCacheRuleViews(parts.caches) } : {},
-    ...parts.reports.values().some(({ report }) => report.hasEdges) ? { hasEdges: true } : {},
     partitions,
     moves: cluster.moves
       .filter(({ partition }) => partition !== META_PARTITION)

@@ -11,6 +11,7 @@ import type { DashboardFrame, DashboardView } from "../../dashboard/view.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { composeView } from "./build_view.ts";
+import { EdgeMonitor } from "./edge_monitor.ts";
 
 const INTERVAL_MS = 1_000;
 /** Minimum interval between views. A node failure causes a burst of changes. */
@@ -27,6 +28,9 @@ interface Composed {
   readonly partitions: readonly string[];
   readonly happenings: string;
 }
+
+/** Returns the current view. A token with prefixes sees no key names and no edge proxies. */
+type Composer = (hidesKeys: boolean) => Composed;
 
 interface Stream {
   readonly controller: ReadableStreamDefaultController<Uint8Array>;
@@ -49,13 +53,11 @@ function composed(view: DashboardView): Composed {
 }
 
 /** Removes the names of locked keys and the cache rules, which are the only keys in a view. */
-function withoutKeys(all: Composed): Composed {
-  const hasLocks = all.view.partitions.some(({ locks }) => locks !== undefined);
-  if (!hasLocks && all.view.caches === undefined) return all;
-  const partitions = all.view.partitions.map((row) =>
+function withoutKeys(view: DashboardView): DashboardView {
+  const partitions = view.partitions.map((row) =>
     row.locks === undefined ? row : { ...row, locks: { ...row.locks, keys: [] } }
   );
-  return composed({ ...all.view, partitions, caches: undefined });
+  return { ...view, partitions, caches: undefined };
 }
 
 /** Encodes the event that updates a stream's client to `now`. */
@@ -79,6 +81,7 @@ function frameText(now: Composed, { sent: before, tokenName }: Stream): string {
 export class DashboardFeed {
   readonly #source: Source;
   readonly #clock: Clock;
+  readonly #edges: EdgeMonitor;
   readonly #streams = new Set<Stream>();
   #unfollow: (() => void) | undefined;
   #forgetStop: (() => void) | undefined;
@@ -90,6 +93,11 @@ export class DashboardFeed {
   constructor(source: Source, clock: Clock) {
     this.#source = source;
     this.#clock = clock;
+    this.#edges = new EdgeMonitor(
+      () => source.reportCollector.edgeExchange.fetch(),
+      clock,
+      () => this.#streams.size > 0 && this.#schedule(this.#nextChangeMs()),
+    );
     registerGauges(clock, { "dashboard streams": () => this.#streams.size });
   }
 
@@ -161,22 +169,35 @@ export class DashboardFeed {
     if (this.#streams.size > 0) this.#schedule(this.#clock.monotonicMs() + INTERVAL_MS);
   }
 
-  #compose(): Composed {
+  #compose(): Composer {
     const { reportCollector } = this.#source;
     this.#composedMs = this.#clock.monotonicMs();
-    return composed(composeView({
+    const reports = reportCollector.reports();
+    const view = composeView({
       cluster: this.#source.cluster(),
       caches: this.#source.caches(),
       figures: this.#source.stats(),
-      reports: reportCollector.reports(),
+      reports,
       happenings: reportCollector.happenings(),
       tolerance: reportCollector.recentTolerance()?.view(),
       readiness: this.#source.ready(),
       nowMs: this.#clock.wallMs(),
-    }));
+    });
+    const hasEdges = reports.values().some(({ report }) => report.hasEdges);
+    let whole: Composed | undefined;
+    let narrow: Composed | undefined;
+    return (hidesKeys) =>
+      hidesKeys
+        ? narrow ??= composed(withoutKeys(view))
+        : whole ??= composed(hasEdges ? this.#addEdges(view) : view);
   }
 
-  #send(stream: Stream, all: Composed): void {
+  #addEdges(view: DashboardView): DashboardView {
+    const happenings = [...view.happenings, ...this.#edges.events].sort((a, b) => a.atMs - b.atMs);
+    return { ...view, edges: this.#edges.poll(), happenings };
+  }
+
+  #send(stream: Stream, compose: Composer): void {
     const { controller } = stream;
     stream.skipped = (controller.desiredSize ?? 0) <= 0;
     if (stream.skipped) {
@@ -187,7 +208,7 @@ export class DashboardFeed {
       return;
     }
     stream.takenMs = this.#clock.monotonicMs();
-    const now = stream.hidesKeys ? withoutKeys(all) : all;
+    const now = compose(stream.hidesKeys);
     controller.enqueue(utf8Bytes(frameText(now, stream)));
     stream.sent = now;
   }

@@ -498,11 +498,13 @@ export interface WireEdgesResponse {
       | "memory-full"
       | "disk-full"
       | "behind"
-      | "incomplete";
+      | "incomplete"
+      | "stopped";
     keys?: number;
     token?: string;
     reportAgeMs: number;
   }[];
+  forgotten?: { name: string; token?: string; forgottenAgeMs: number }[];
 }
 
 /** Response to `HotKeys`. */

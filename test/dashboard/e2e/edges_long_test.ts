@@ -1,12 +1,26 @@
 // Browser test of the edge proxies' reports, which `kv edges` shows too.
 
-import { assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
+import { freePorts } from "../../../scripts/support/ports.ts";
 import { browserTest } from "../../support/browser.ts";
 import { waitUntilHealthy, withPage } from "./page_host.ts";
 
 const KV = fileURLToPath(new URL("../../../src/cli/main.ts", import.meta.url));
+const EDGE = fileURLToPath(new URL("../../../src/edge_main.ts", import.meta.url));
+
+async function report(url: string, header: string): Promise<void> {
+  const headers = { "pontoon-edge": header };
+  await (await fetch(`${url}/watch?prefix=a&until=now`, { headers })).text();
+}
+
+async function runKv(url: string, ...args: string[]) {
+  const { code, stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", "--quiet", "--lock=deno.lock", KV, ...args, "--endpoints", url],
+  }).output();
+  return { code, text: new TextDecoder().decode(stdout) };
+}
 
 Deno.test({
   name: "the dashboard and kv list the proxies that poll another node",
@@ -17,16 +31,53 @@ Deno.test({
     const [shown, polled] = cluster.nodes.map(({ http }) => `http://${http}`);
     await withPage(`${shown}/`, async (page) => {
       await waitUntilHealthy(page);
-      for (const report of ["shop-1 1.0.0 40 1 -", "shop-2 1.0.0 90000 0 disk-full"]) {
-        const headers = { "pontoon-edge": report };
-        await (await fetch(`${polled}/watch?prefix=a&until=now`, { headers })).text();
-      }
+      await report(polled, "shop-1 1.0.0 40 1 -");
+      await report(polled, "shop-2 1.0.0 90000 0 disk-full");
       await page.waitForSelector("#edges >> text=1 of 2 proxies following");
       assertMatch(await page.innerText("#edges tbody"), /^shop-2\s+disk-full.*\sshop-1\s/s);
     });
-    const { stdout } = await new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--quiet", "--lock=deno.lock", KV, "edges", "--endpoints", shown],
-    }).output();
-    assertMatch(new TextDecoder().decode(stdout), /shop-1.*\n.*shop-2.*disk-full/);
+    assertMatch((await runKv(shown, "edges")).text, /shop-1.*\n.*shop-2.*disk-full/);
+  },
+});
+
+Deno.test({
+  name: "a stopped proxy is in the banner and the events, outlasts its node, and can be forgotten",
+  ...browserTest,
+  async fn() {
+    await using cluster = TestCluster.start({ nodes: 3 });
+    await cluster.ready();
+    const [shown, polled] = cluster.nodes.map(({ http }) => `http://${http}`);
+    await withPage(`${shown}/`, async (page) => {
+      await waitUntilHealthy(page);
+      const row = page.locator("#edges tbody tr", { hasText: "shop-1" });
+      const proxy = new Deno.Command(Deno.execPath(), {
+        args: [
+          ...["run", "-A", "--quiet", "--lock=deno.lock", EDGE, "--name", "shop-1"],
+          ...["--upstream", polled, "--prefix", "prices/", "--data", `${cluster.dir}/edge`],
+          ...["--http", `127.0.0.1:${freePorts(1)[0]}`],
+        ],
+        stdout: "null",
+        stderr: "null",
+      }).spawn();
+      await row.filter({ hasText: "following" }).waitFor().finally(() => proxy.kill("SIGINT"));
+      await proxy.status;
+      await page.waitForSelector(".health .more .note >> text=The edge proxy shop-1 has stopped");
+      await page.waitForSelector(".timeline >> text=The edge proxy shop-1 stopped");
+      await row.locator("[data-name='Copy age']", { hasText: /\d\ss$/ }).waitFor();
+
+      await cluster.kill(cluster.nodes[1]);
+      cluster.spawn(cluster.nodes[1]);
+      await cluster.ready();
+      await report(polled, "shop-2 1.0.0 40 1 -");
+      await page.waitForSelector("#edges >> text=1 of 2 proxies following");
+      assertMatch((await runKv(polled, "edges")).text, /shop-1\s+stopped/);
+
+      await row.getByText("Forget…").click();
+      await page.click("dialog >> text=Forget shop-1");
+      await row.waitFor({ state: "detached" });
+    });
+    assertEquals((await runKv(polled, "edges", "forget", "shop-1")).code, 3);
+    assertEquals((await runKv(polled, "edges", "forget", "shop-2")).code, 0);
+    assertNotMatch((await runKv(shown, "edges")).text, /shop/);
   },
 });

@@ -1,7 +1,10 @@
 // Tests the timers, the deltas and the hidden keys of the dashboard's event stream.
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RESPONSE_STALLED_MS_MAX } from "../../../src/base/limits.ts";
+import { describeEvent } from "../../../src/dashboard/event_text.ts";
+import { absentEdges } from "../../../src/dashboard/notices.ts";
+import { applyFrame } from "../../../src/dashboard/view.ts";
 import { DashboardFeed } from "../../../src/http/dashboard/feed.ts";
 import { FakeNode, PARTITION } from "../fake_node.ts";
 import { drainMicrotasks } from "../unit_fixtures.ts";
@@ -103,4 +106,29 @@ Deno.test("a stopping node leaves no timer and no subscription", () => {
   feed.open();
   node.stopListeners.forEach((listener) => listener());
   assertEquals(held(), [0, 0, 0]);
+});
+
+Deno.test("absent proxies reach the banner and the events, but no token with prefixes", async () => {
+  const { node, clock, feed } = setUp();
+  const edge = { name: "shop", version: "1", ageMs: 40, durable: true, reportAgeMs: 130_000 };
+  const report = { hasEdges: true, replicas: [], sends: [] };
+  node.reportCollector.reports = () => new Map([["other", { report, ageMs: 0 }]]);
+  node.reportCollector.edgeExchange.fetch = () => Promise.resolve({ edges: [edge], unknown: [] });
+  const [reader, narrow] = [false, true].map((hidesKeys) => feed.open({ hidesKeys }).getReader());
+  let view;
+  const watch = async () => {
+    for (let i = 0; i < 8; i++) {
+      view = applyFrame(view, await readFrame(reader));
+      assert(!JSON.stringify(await readFrame(narrow)).includes("shop"));
+      clock.advanceSync(1000);
+    }
+    return absentEdges(view).map(({ tone, what }) => [tone, what]);
+  };
+  assertEquals(await watch(), [["note", "The edge proxy shop is silent."]]);
+  edge.reportAgeMs = 10;
+  assertEquals(await watch(), []);
+  assertEquals(view.happenings.map((event) => describeEvent(event).text), [
+    "The edge proxy shop fell silent",
+    "The edge proxy shop reports again",
+  ]);
 });

@@ -2,11 +2,13 @@
 // 1. Fill home, and start the proxy and the programs (`workload.ts`), which check each response.
 // 2. Play the seed's faults (`faults.ts`), which can hit the first load too.
 // 3. Check that the copy converges, that the SDK is served, and each forwarded write's outcome.
+// 4. Check what the nodes say about the proxy once it is gone (`reports.ts`).
 
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
 import { CONVERGE_MS_MAX, play, STOCK_KEY } from "./faults.ts";
+import { checkReports } from "./reports.ts";
 import { Stage } from "./stage.ts";
 import { Workload } from "./workload.ts";
 
@@ -42,6 +44,7 @@ export async function runEdgeTheme(
     await stage.until("the SDK is served", CONVERGE_MS_MAX, () => workload.runSdkBatch());
     await workload.checkOutcomes();
     await workload.close();
+    await checkReports(stage);
     await stage.edge.stop();
   });
   return {

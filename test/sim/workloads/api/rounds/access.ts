@@ -75,6 +75,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "GET /cluster": { ...open, needsToken: true },
   "GET /cluster/hash": { ...status, query: invalid },
   "GET /cluster/edges": { roles: "r", query: invalid },
+  "POST /cluster/edges/forget": admin,
   "POST /cluster/members": admin,
   "POST /cluster/level": admin,
   "POST /cluster/leaders": admin,

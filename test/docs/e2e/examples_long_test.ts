@@ -28,7 +28,7 @@ Deno.test({
     for (const page of SDK_PAGES) {
       await t.step(page, async () => {
         const { source, lines } = buildSdkProgram(page);
-        await run("curl --fail -X DELETE 'http://127.0.0.1:7001/keys?prefix='");
+        await run("curl --fail -X DELETE 'http://127.0.0.1:7001/keys?all=true'");
         await terminal.perform({ file: "examples.ts", source });
         await run("deno run --allow-net examples.ts");
         assertEquals(terminal.lastOutput.split("\n").slice(0, -1), lines);

@@ -7,6 +7,7 @@
 // balancing" (2006).
 
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
+import { compareLeaders, type LeaderCondition, takesWrites } from "./leader_rank.ts";
 import {
   type ClusterMap,
   findLeaderPlacement,
@@ -69,6 +70,7 @@ class LeaderPlan {
   readonly #status: ClusterStatus;
   readonly #numbers = new Map<NodeId, number>();
   readonly #weights: number[];
+  readonly #conditions: LeaderCondition[];
   readonly #eligible: boolean[];
   readonly #counts: number[];
   /** The movable partitions each node leads. */
@@ -84,10 +86,14 @@ class LeaderPlan {
     this.#status = status;
     map.members.forEach((member, i) => this.#numbers.set(member.nodeId, i));
     this.#weights = map.members.map((member) => member.weight);
-    this.#eligible = map.members.map((member) =>
-      member.state === "active" && !status.down.has(member.nodeId) &&
-      !status.full.has(member.nodeId) && !status.slow.has(member.nodeId)
-    );
+    this.#conditions = map.members.map(({ nodeId, state }) => ({
+      isStopped: status.down.has(nodeId),
+      isFull: status.full.has(nodeId),
+      isUnwanted: state !== "active" || status.slow.has(nodeId),
+      unusable: status.linkCosts.get(nodeId)?.unusable ?? 0,
+      relayed: status.linkCosts.get(nodeId)?.relayed ?? 0,
+    }));
+    this.#eligible = this.#conditions.map((node) => takesWrites(node) && !node.isUnwanted);
     this.#counts = map.members.map(() => 0);
     this.#led = map.members.map(() => new Set());
     for (const entry of map.partitions.slice(1)) this.#placeLeader(entry);
@@ -100,17 +106,14 @@ class LeaderPlan {
     if (node === undefined) return;
     this.#counts[node]++;
     if (entry.move !== undefined) return;
-    const able = entry.replicas
+    const voters = entry.replicas
       .filter((ref) => !isDamaged(status, entry.partition, ref.replicaId))
-      .map(({ nodeId }) => nodeId)
-      .filter((nodeId) => !status.down.has(nodeId) && !status.full.has(nodeId));
-    // Reaching every member matters more than eligibility, and direct links matter less.
-    const isEligible = (nodeId: NodeId) => this.#eligible[this.#numbers.get(nodeId)!];
-    const reaching = keepLowest(able, (nodeId) => status.linkCosts.get(nodeId)?.unusable ?? 0);
-    const candidates = keepLowest(
-      reaching.filter(isEligible),
-      (nodeId) => status.linkCosts.get(nodeId)?.relayed ?? 0,
-    ).map((nodeId) => this.#numbers.get(nodeId)!);
+      .map(({ nodeId }) => this.#numbers.get(nodeId)!);
+    const isBest = (voter: number) =>
+      voters.every((rival) =>
+        compareLeaders(this.#conditions[voter], this.#conditions[rival]) <= 0
+      );
+    const candidates = voters.filter((voter) => this.#eligible[voter] && isBest(voter));
     if (candidates.length === 0) return;
     const preferred = entry.preferredZone === undefined
       ? []

@@ -298,9 +298,9 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "full-leader-pauses-without-a-handover",
     breaks: "a leader without disk space hands over as soon as a follower can lead",
     recipe: byShortDisk("hands"),
-    file: "src/node/cluster/placement/maintenance.ts",
-    target: "if (started.length > 0) this.#nextHandoverMs",
-    replacement: "if (started.length >= 0) this.#nextHandoverMs",
+    file: "src/node/cluster/placement/leader_handover.ts",
+    target: "if (better.size === 0) return;",
+    replacement: "if (better.size === 0) return void (this.#nextMs += 2000);",
   },
   {
     name: "full-node-awaits-its-map-from-the-log",

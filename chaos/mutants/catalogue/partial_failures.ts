@@ -45,7 +45,15 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     recipe: availabilityTest("gather"),
     file: "src/partition/leader_balance.ts",
     target: "status.linkCosts.get(nodeId)?.relayed ?? 0",
-    replacement: "0 * nodeId.length",
+    replacement: "0",
+  },
+  {
+    name: "retry-joins-the-backlog",
+    breaks: "a retry is not appended while its first copy waits",
+    recipe: killedBy("test/sim/scenarios/cluster/bursts_long_test.ts")("timed"),
+    file: "src/node/serving/write_backlog.ts",
+    target: "if (index === undefined) return false;",
+    replacement: "if (index === undefined || index > 0) return false;",
   },
   {
     name: "leader-stays-on-a-stalled-disk",

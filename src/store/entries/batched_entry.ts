@@ -292,6 +292,11 @@ export function openBatchCursor(entry: Uint8Array): ChangeCursor {
   return new ChangeCursor(entry, HEADER_SIZE_BYTES);
 }
 
+/** Returns the envelopes of an entry, batched or not. */
+export function listEnvelopesOfEntry(entry: Uint8Array): Iterable<Uint8Array> {
+  return isBatchedEntry(entry) ? envelopesIn(entry.subarray(HEADER_SIZE_BYTES)) : [entry];
+}
+
 /** Yields a view of each length-prefixed envelope in `changes`. */
 export function* envelopesIn(changes: Uint8Array): Generator<Uint8Array, void> {
   const change = new ChangeCursor(changes);

@@ -47,6 +47,8 @@ export class SiteStage {
   readonly globals: Readonly<Record<string, unknown>>;
   /** The log lines that have reported a peer as lost. */
   readonly alarms: string[] = [];
+  /** Number of times that a node has given up the lead because of its links. */
+  resignations = 0;
   readonly #seed: SimSchedule["seed"];
 
   constructor({ seed, options }: SimSchedule, record: boolean, cast: Cast) {
@@ -63,8 +65,10 @@ export class SiteStage {
     const host = {
       ...{ scheduler, trace, network, random, syncDelayMsMean: options.syncDelayMsMean },
       onEnd: ({ name }: SimNode, why: string) => this.fail("no node ends itself", name + why),
-      onLog: (name: string, message: string, { event }: Record<string, unknown>) =>
-        ALARMS.test(`${event}`) && this.alarms.push(`${name}: ${message}`),
+      onLog: (name: string, message: string, { event }: Record<string, unknown>) => {
+        if (ALARMS.test(`${event}`)) this.alarms.push(`${name}: ${message}`);
+        if (event === "leader.links_too_narrow") this.resignations++;
+      },
     };
     const voters = Array.from({ length: cast.voterCount }, (_, i) => ({
       name: `n${i}`,

@@ -7,6 +7,7 @@ import {
   ALL_HEALTHY,
   type ClusterStatus,
   hasLostQuorum,
+  type LeaderCondition,
   lostVoters,
 } from "../../../partition/mod.ts";
 import type { MemberPolls } from "./member_polls.ts";
@@ -91,12 +92,16 @@ export class ClusterHealth {
     };
   }
 
-  /**
-   * Returns whether a member's disk is full or hangs. As a leader, the member would take no writes,
-   * and would pass the leadership on.
-   */
-  isUnfitToLead(nodeId: NodeId): boolean {
-    return this.#isFull(nodeId) || this.#deps.memberPolls.isStalled(nodeId);
+  /** Returns what this node knows now about a member as a leader. */
+  describeLeader(nodeId: NodeId): LeaderCondition {
+    const { linkCosts, memberPolls, topology } = this.#deps;
+    return {
+      // The links of a member that has not announced them count as no better than this node's.
+      ...linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!,
+      isStopped: memberPolls.isStalled(nodeId),
+      isFull: this.#isFull(nodeId),
+      isUnwanted: memberPolls.isSlow(nodeId) || topology.member(nodeId)?.state !== "active",
+    };
   }
 
   #isFull(nodeId: NodeId): boolean {

@@ -1,15 +1,17 @@
-// Transfers a node's leaderships while its disk or CPU is slow or its links are worse than those of
-// other voters. Each leader decides for itself, because the meta group's leader may be the impaired
-// node, or unable to reach it. The rebalancer evens out the leaders afterwards.
+// Transfers a node's leaderships while its disk is full, its disk or CPU is slow, or its links are
+// worse than those of other voters. Each leader decides for itself, because the meta group's leader
+// may be the impaired node, or unable to reach it. The rebalancer evens out the leaders afterwards.
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
+import { compareLeaders } from "../../../partition/mod.ts";
+import { holdsCommittedEntries } from "../../../replica/followers.ts";
 import type { Wal } from "../../../wal/mod.ts";
 import type { CpuPressure } from "../../admission/cpu_pressure.ts";
 import type { MemberPolls } from "../health/member_polls.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import { transferLeaderships } from "./leadership_drain.ts";
 import type { LinkCosts } from "../health/link_costs.ts";
-import type { Liveness } from "../health/liveness.ts";
+import type { ClusterHealth } from "../health/cluster_health.ts";
 
 /**
  * Interval between checks. No follower counts as active just after Raft's quorum check, so the
@@ -22,19 +24,11 @@ const RETRY_MS = 1000;
 const SLOW_FOR_MS = 2500;
 
 interface HandoverDeps extends NodeDeps {
-  readonly wal: Pick<Wal, "diskSlow">;
+  readonly wal: Pick<Wal, "diskLow" | "diskSlow">;
   readonly cpuPressure: Pick<CpuPressure, "isSlow">;
   readonly memberPolls: MemberPolls;
   readonly linkCosts: LinkCosts;
-  readonly liveness: Liveness;
-}
-
-/** A node's impairments as a leader, the most serious first. Lower values are better. */
-type Rank = readonly number[];
-
-function isBetter(a: Rank, b: Rank): boolean {
-  const first = a.findIndex((value, i) => value !== b[i]);
-  return first !== -1 && a[first] < b[first];
+  readonly health: Pick<ClusterHealth, "describeLeader">;
 }
 
 export class LeaderHandover {
@@ -50,46 +44,28 @@ export class LeaderHandover {
 
   /** Starts the transfers that are due. Call on every tick. */
   tick(): void {
-    const { clock, cpuPressure, hosting, linkCosts, nodeId, topology, wal } = this.#deps;
+    const { clock, cpuPressure, health, hosting, linkCosts, nodeId, topology, wal } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (!wal.diskSlow) this.#lastFastMs = nowMs;
     if (nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + INTERVAL_MS;
     const isSlow = nowMs - this.#lastFastMs >= SLOW_FOR_MS || cpuPressure.isSlow(nodeId);
-    if (!isSlow && !linkCosts.lasting().has(nodeId)) return;
-    const own = this.#rank(nodeId);
+    if (!isSlow && !wal.diskLow && !linkCosts.lasting().has(nodeId)) return;
+    const own = health.describeLeader(nodeId);
     const better = new Set(
       topology.map.members.map((member) => member.nodeId)
-        .filter((other) => isBetter(this.#rank(other), own)),
+        .filter((other) => compareLeaders(health.describeLeader(other), own) < 0),
     );
     if (better.size === 0) return;
-    const started = transferLeaderships(
-      hosting,
-      (partition, replicaId) => {
-        if (nowMs - (this.#attemptedMs.get(partition) ?? -Infinity) < RETRY_MS) return false;
-        const transferee = topology.nodeOf(partition, replicaId);
-        return transferee !== undefined && better.has(transferee) &&
-          this.#canWin(transferee, partition);
-      },
-    );
+    const started = transferLeaderships(hosting, (partition, replicaId, core) => {
+      if (nowMs - (this.#attemptedMs.get(partition) ?? -Infinity) < RETRY_MS) return false;
+      // A full node polls no disks. A follower whose disk hangs answers heartbeats, but lags.
+      if (wal.diskLow && !holdsCommittedEntries(core, replicaId)) return false;
+      const transferee = topology.nodeOf(partition, replicaId);
+      return transferee !== undefined && better.has(transferee) &&
+        this.#canWin(transferee, partition);
+    });
     for (const partition of started) this.#attemptedMs.set(partition, nowMs);
-  }
-
-  /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */
-  #rank(nodeId: NodeId): Rank {
-    const { linkCosts, liveness, memberPolls, topology } = this.#deps;
-    // The links of a member that has not announced them count as no better than this node's.
-    const { unusable, relayed } = linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!;
-    const isUnwanted = memberPolls.isSlow(nodeId) ||
-      topology.member(nodeId)?.state !== "active";
-    return [
-      memberPolls.isStalled(nodeId),
-      liveness.isFull(nodeId),
-      unusable,
-      isUnwanted,
-      relayed,
-    ]
-      .map(Number);
   }
 
   /** Returns whether `transferee` can get a majority of the votes. */

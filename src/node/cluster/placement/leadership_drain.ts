@@ -1,8 +1,9 @@
-// Transfers leadership of a node's groups to other nodes, before the node stops or when its disk is
-// full.
+// Transfers leadership of a node's groups to other nodes, before the node stops or while it is
+// impaired.
 
 import type { PartitionId, ReplicaId } from "../../../base/ids.ts";
 import type { Clock } from "../../../platform/ports.ts";
+import type { RawNode } from "../../../raft/mod.ts";
 import { bestTransferee } from "../../../replica/followers.ts";
 import type { LeaderCache } from "../../routing/leader_cache.ts";
 import type { ReplicaManager } from "../../hosting/replica_manager.ts";
@@ -18,13 +19,13 @@ const CHECK_INTERVAL_MS = 100;
  */
 export function transferLeaderships(
   hosting: ReplicaManager,
-  mayLead: (partition: PartitionId, replicaId: ReplicaId) => boolean = () => true,
+  mayLead: (partition: PartitionId, replicaId: ReplicaId, core: RawNode) => boolean = () => true,
 ): PartitionId[] {
   const started: PartitionId[] = [];
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
     const { partition, replica } = hosted;
-    const accepts = (id: ReplicaId) => mayLead(partition, id);
+    const accepts = (id: ReplicaId) => mayLead(partition, id, replica.core);
     // A transfer in progress keeps an acceptable target, or two candidates could split the vote.
     const isCurrent = (id: ReplicaId) => id === replica.core.leadTransferee && accepts(id);
     const transferee = bestTransferee(replica, isCurrent) ?? bestTransferee(replica, accepts);

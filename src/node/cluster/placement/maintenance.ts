@@ -1,12 +1,10 @@
 // Periodic maintenance of a node's replicas: reports damaged replicas, requests missing snapshots,
-// runs the snapshot policy, and transfers leadership away while the disk is full.
+// and runs the snapshot policy.
 
 import { META_PARTITION } from "../../../base/ids.ts";
-import { holdsCommittedEntries } from "../../../replica/followers.ts";
 import type { Wal } from "../../../wal/mod.ts";
 import { encodeReplicaRequest, RequestKind } from "../../peer/peer_codec.ts";
 import { SnapshotPolicy } from "../../disk/snapshot_policy.ts";
-import { transferLeaderships } from "./leadership_drain.ts";
 import type { ClusterHealth } from "../health/cluster_health.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import { requestSnapshot } from "../../routing/snapshot_request.ts";
@@ -15,8 +13,6 @@ import { requestSnapshot } from "../../routing/snapshot_request.ts";
 const HELP_INTERVAL_TICKS = 20;
 /** Timeout of a damage report. */
 const HELP_TIMEOUT_MS = 1000;
-/** Pause after a transfer of leadership while the disk is full. */
-const DISK_HANDOVER_INTERVAL_MS = 2000;
 
 interface MaintenanceDeps extends NodeDeps {
   readonly wal: Wal;
@@ -27,7 +23,6 @@ export class Maintenance {
   readonly #deps: MaintenanceDeps;
   readonly #snapshots: SnapshotPolicy;
   #ticks = 0;
-  #nextHandoverMs = 0;
 
   constructor(deps: MaintenanceDeps) {
     this.#deps = deps;
@@ -39,7 +34,6 @@ export class Maintenance {
     this.#ticks++;
     if (this.#ticks % HELP_INTERVAL_TICKS === 0) this.#askForHelp();
     this.#snapshots.tick();
-    if (this.#deps.wal.diskLow) this.#handOverForSpace();
   }
 
   /**
@@ -60,24 +54,5 @@ export class Maintenance {
         requestSnapshot(this.#deps, hosted.replica);
       }
     }
-  }
-
-  /**
-   * Transfers leadership to nodes with free disk space, because a leader with a full disk rejects
-   * writes.
-   */
-  #handOverForSpace(): void {
-    const nowMs = this.#deps.clock.monotonicMs();
-    if (nowMs < this.#nextHandoverMs) return;
-    const { hosting } = this.#deps;
-    // A node that is also full would transfer it straight back, and every transfer pauses the
-    // group's writes. A node whose disk hangs still answers heartbeats, but falls behind.
-    const started = transferLeaderships(hosting, (partition, replicaId) => {
-      const hosted = hosting.get(partition);
-      return hosted !== undefined && hosted.kind !== "damaged" &&
-        !hosted.replica.isUnfitToLead(replicaId) &&
-        holdsCommittedEntries(hosted.replica.core, replicaId);
-    });
-    if (started.length > 0) this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
   }
 }

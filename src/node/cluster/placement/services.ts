@@ -10,7 +10,6 @@ import type { Router } from "../../routing/router.ts";
 import type { MemberDisks } from "../../disk/member_disks.ts";
 import type { ClusterHealth } from "../health/cluster_health.ts";
 import type { LinkCosts } from "../health/link_costs.ts";
-import type { Liveness } from "../health/liveness.ts";
 import type { MemberPolls } from "../health/member_polls.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Administration } from "./administration.ts";
@@ -31,7 +30,6 @@ interface PlacementInputs {
   readonly health: ClusterHealth;
   readonly memberPolls: MemberPolls;
   readonly memberDisks: MemberDisks;
-  readonly liveness: Liveness;
   readonly linkCosts: LinkCosts;
   readonly cpuPressure: CpuPressure;
   readonly fetchReports: () => Promise<ReadonlyMap<NodeId, ProgressReport>>;
@@ -54,14 +52,14 @@ export function createPlacementServices(
   inputs: PlacementInputs,
 ): PlacementServices {
   const { cpuPressure, deadAfterMs, fetchCapacity, fetchReports, health, linkCosts } = inputs;
-  const { liveness, memberDisks, memberPolls, membership, metaProposals, router, wal } = inputs;
+  const { memberDisks, memberPolls, membership, metaProposals, router, wal } = inputs;
   const transfers = new LeaderTransfers(core);
   const watchdog = new MoveWatchdog({ ...core, deadAfterMs, fetchReports });
   const planning = { ...core, health, metaProposals, fetchCapacity };
   return {
     transfers,
     watchdog,
-    handover: new LeaderHandover({ ...core, wal, cpuPressure, memberPolls, linkCosts, liveness }),
+    handover: new LeaderHandover({ ...core, wal, cpuPressure, memberPolls, linkCosts, health }),
     narrowLinks: new NarrowLinks({ ...core, cpuPressure, linkCosts, memberPolls }),
     reconciler: new ReplicaReconciler({ ...core, memberDisks, metaProposals }),
     rebalancer: new Rebalancer({ ...planning, cpuPressure, transfers, watchdog }),

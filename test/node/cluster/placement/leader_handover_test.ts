@@ -1,6 +1,7 @@
 // Tests of when an impaired or stopping node transfers its leaderships, and to which node.
 
 import { assertEquals } from "@std/assert";
+import { ClusterHealth } from "../../../../src/node/cluster/health/cluster_health.ts";
 import { LeaderHandover } from "../../../../src/node/cluster/placement/leader_handover.ts";
 import { transferLeaderships } from "../../../../src/node/cluster/placement/leadership_drain.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
@@ -12,7 +13,7 @@ function createHosting(onTransfer: (to: string) => void) {
   const progress = [1, 2, 3].map((id) => ({ id, recentActive: true, match: 10 - id }));
   const replica = {
     isLeader: true,
-    core: { id: 1, status: () => ({ progress, config: { incoming: [1, 2, 3] } }) },
+    core: { id: 1, committed: 8, status: () => ({ progress, config: { incoming: [1, 2, 3] } }) },
     isUnfitToLead: () => false,
     transferLeadership: (id: number) => onTransfer(NODES[id - 1]),
   };
@@ -30,11 +31,12 @@ function listTransfers(faults: string, voterCount = 3): string {
   const clock = new VirtualClock();
   const transfers: string[] = [];
   const members = NODES.map((nodeId) => ({ nodeId }));
-  const handover = new LeaderHandover({
+  const deps = {
     clock,
     nodeId: "a",
     hosting: createHosting((to) => transfers.push(`${to}@${clock.nowMs}`)).hosting,
-    wal: { diskSlow: has("slow", "a") },
+    wal: { diskSlow: has("slow", "a"), diskLow: has("full", "a") },
+    peerShortages: { findDiskRoomBytes: (id) => has("noticed", id) ? 0 : undefined },
     cpuPressure: { isSlow: (id) => has("cpu", id) },
     liveness: { isFull: (id: string) => has("full", id) },
     memberPolls: {
@@ -52,7 +54,8 @@ function listTransfers(faults: string, voterCount = 3): string {
       member: (id: string) => ({ state: has("leaving", id) ? "leaving" : "active" }),
       nodeOf: (_: number, id: number) => NODES[id - 1],
     },
-  } as never);
+  };
+  const handover = new LeaderHandover({ ...deps, health: new ClusterHealth(deps) });
   for (clock.nowMs = 0; clock.nowMs < 4000; clock.nowMs += 50) handover.tick();
   return transfers.join();
 }
@@ -64,6 +67,11 @@ Deno.test("leadership goes only to a less impaired voter that can win an electio
     ["slow:a slow:b", "c"],
     ["slow:a slow:b slow:c", ""],
     ["slow:a full:b", "c"],
+    ["slow:a noticed:b", "c"],
+    ["full:a", "b"],
+    ["full:a slow:b", "b"],
+    // c lacks a committed entry.
+    ["full:a full:b", ""],
     ["slow:a stalled:b", "c"],
     ["slow:a leaving:b", "c"],
     ["slow:a cut:b", "c"],

@@ -7,7 +7,7 @@ import { replicasOf } from "../../world/cluster_state.ts";
 import { HOME } from "../../world/geography.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import type { SiteStage } from "../site_stage.ts";
-import type { Collapse, DegradedLinkOptions, ForeignDelay, Scene } from "./theme.ts";
+import type { Burst, Collapse, DegradedLinkOptions, ForeignDelay, Scene } from "./theme.ts";
 
 /** Time for which the load runs before the fault. */
 const WARM_UP_MS = 4000;
@@ -19,6 +19,10 @@ const CHECKED_MS = 10_000;
 const REPLICA_TRIP_MS = 40;
 /** Age that the read replica's copy may reach, in addition to two round trips. */
 const COPY_AGE_MS_MAX = 1000;
+/** Rate at which a leader can send a burst to each follower. */
+const BURST_BYTES_PER_SECOND = 100_000;
+/** Size of the values of the steady load beside a burst. */
+const SMALL_VALUE_BYTES = 16;
 const STEP_MS = 100;
 const KEY_COUNT = 23;
 const WRITES_PER_READ = 4;
@@ -44,7 +48,28 @@ export class Scenes {
     await using _ = this.#startLoad(kv, scene);
     await sleep(WARM_UP_MS);
     this.#stage.note(JSON.stringify(scene));
-    await (scene.kind === "collapse" ? this.#collapse(scene) : this.#delay(scene));
+    if (scene.kind === "burst") await this.#burst(kv, scene);
+    else await (scene.kind === "collapse" ? this.#collapse(scene) : this.#delay(scene));
+  }
+
+  async #burst(kv: Kv, { durationMs, valueBytes }: Burst): Promise<void> {
+    const stage = this.#stage;
+    const { geography } = stage.network;
+    const rate = BURST_BYTES_PER_SECOND * (this.#options.replication - 1);
+    for (const { name } of this.#voters) geography.limit(name, rate).down.setRate(Infinity);
+    const value = stage.random.bytes(valueBytes);
+    const length = Math.ceil(BURST_BYTES_PER_SECOND * durationMs / 1000 / valueBytes);
+    const options = { timeoutMs: 2 * durationMs + CHECKED_MS };
+    const { resignations } = stage;
+    this.#isRecovering = true;
+    await Promise.all(Array.from({ length }, (_, i) => kv.set(`burst${i}`, value, options)))
+      .catch((cause) => stage.fail("a burst takes about its link's time", `${cause}`));
+    this.#isRecovering = false;
+    if (stage.resignations > resignations) {
+      stage.fail("a leader that drains a burst stays", "a leader has resigned");
+    }
+    await sleep(CHECKED_MS);
+    for (const { name } of this.#voters) geography.widen(name);
   }
 
   async #collapse({ isLeader, isUplinkOnly, share }: Collapse): Promise<void> {
@@ -91,7 +116,7 @@ export class Scenes {
   #startLoad(kv: Kv, scene: Scene): AsyncDisposable {
     const { random } = this.#stage;
     const { valueBytes, writesPerSecond } = this.#options;
-    const value = random.bytes(valueBytes);
+    const value = random.bytes(scene.kind === "burst" ? SMALL_VALUE_BYTES : valueBytes);
     const calls: Promise<unknown>[] = [];
     const start = (call: Promise<unknown>) => {
       const [mayFail, startMs] = [this.#isRecovering, Math.round(performance.now())];

@@ -1,5 +1,5 @@
 // Plays one fixed scene of the theme `degraded-link` for each of its checks, because the long
-// suite's few random seeds need not draw them both.
+// suite's few random seeds need not draw them all.
 
 import { assertEquals } from "@std/assert";
 import { drawSchedule } from "../../schedule.ts";
@@ -12,6 +12,11 @@ const CASES = {
     isLeader: true,
     share: 0.3,
     isUplinkOnly: true,
+  },
+  "a burst on equal links is stored, and deposes no leader": {
+    kind: "burst",
+    durationMs: 20_000,
+    valueBytes: 10_240,
   },
   "a read replica keeps up while other traffic fills a buffer on its path": {
     kind: "foreign-delay",

@@ -1,5 +1,5 @@
-// The theme `degraded-link`: a client keeps up a steady load while one member's link gets worse.
-// Each seed draws the cluster, the load, and a series of such faults (`scenes.ts`).
+// The theme `degraded-link`: a client keeps up a steady load while one member's link gets worse,
+// or a burst fills equal links. Each seed draws the cluster, the load, and a series of such faults (`scenes.ts`).
 
 import type { SimOptions } from "../../schedule.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -25,7 +25,15 @@ export interface ForeignDelay {
   readonly fillMs: number;
 }
 
-export type Scene = Collapse | ForeignDelay;
+/** All voters have the same uplink, and a client stores many values at once. */
+export interface Burst {
+  readonly kind: "burst";
+  /** Time in which one leader's link carries the values. */
+  readonly durationMs: number;
+  readonly valueBytes: number;
+}
+
+export type Scene = Collapse | ForeignDelay | Burst;
 
 export interface DegradedLinkOptions {
   readonly replication: number;
@@ -39,6 +47,10 @@ export interface DegradedLinkOptions {
 const KiB = 1024;
 
 function drawScene(random: SeededRandom): Scene {
+  if (random.chance(0.25)) {
+    const valueBytes = random.pick([2, 10, 50]) * KiB;
+    return { kind: "burst", durationMs: random.pick([4000, 9000, 20_000]), valueBytes };
+  }
   if (random.chance(0.4)) {
     const [delayMs, fillMs] = [random.pick([250, 400, 600]), random.pick([1, 2000, 6000])];
     return { kind: "foreign-delay", delayMs, fillMs };

@@ -47,7 +47,7 @@ export function applyExtendedTxn(
   const { result, changes, leases = state.leases } = outcome;
   const movedDeadlines = listMovedDeadlines(state, changes);
   for (const change of changes) {
-    if ("removed" in change) removeKey(state, change, change.removed);
+    if ("removed" in change) removeKey(state, change, change.removed, change.redisEvents);
     else {
       noteDueTime(state, change.key);
       if (change.hasWallDeadline) noteDeadline(state, change.expiresAtMs!);
@@ -57,7 +57,7 @@ export function applyExtendedTxn(
       const record = inheritsMark ? { ...change, hasWallDeadline: true } : change;
       // A deadline that was converted without a lag becomes exact when the lag is made up.
       const survivesStep = change.hasWallDeadline && state.wall.behindMs === 0;
-      emitChange(state, state.records.setWithEvent(record), survivesStep);
+      emitChange(state, state.records.setWithEvent(record), survivesStep, change.redisEvents);
     }
   }
   state.leases = leases;
@@ -77,7 +77,8 @@ export function isPlain(
 
 function isPlainPut(operation: TxnOperation): operation is PutOperation {
   if (operation.kind !== "put" || operation.only !== undefined || operation.previous) return false;
-  const { expiry } = operation;
+  const { expiry, redisEvents } = operation;
+  if (redisEvents !== undefined) return false;
   return expiry?.kind === "none" || expiry?.kind === "after" && expiry.ttlMs > 0;
 }
 

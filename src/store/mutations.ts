@@ -99,8 +99,9 @@ export function removeKey(
   state: PartitionState,
   { key }: { readonly key: Key },
   kind: Removal,
+  redisEvents?: string,
 ): void {
-  emitChange(state, state.records.remove(key, kind, state.index));
+  emitChange(state, state.records.remove(key, kind, state.index), false, redisEvents);
 }
 
 /**
@@ -111,6 +112,7 @@ export function emitChange(
   state: PartitionState,
   address: RecordAddress,
   survivesStep = false,
+  redisEvents?: string,
 ): void {
   if (state.leases.keyCount > 0) {
     const { heap } = state.records;
@@ -118,7 +120,7 @@ export function emitChange(
   }
   if (isLagging(state) && !survivesStep) protectExpiry(state, state.records.expiryAt(address));
   const subIndex = state.subIndex++;
-  state.history.append(address, subIndex, state.level);
+  state.history.append(address, subIndex, state.level, redisEvents);
   state.pastVersions.record(address, subIndex, state.documentSizeBytesMax);
   state.pastVersions.evictBefore(state.history.floorRevision);
   state.onEvent?.(state.history.eventAt(address, subIndex));

@@ -46,6 +46,9 @@
 //
 // From `Feature.writeMarks`, item 5 has its write marks (`write_marks.ts`) after its expiry.
 //
+// From level `Events`, the kind of item 7 may have the bit 0x80. A u32 length and the change's
+// keyspace events (`redis_data/events.ts`) then precede its key.
+//
 // The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
 // with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.
 
@@ -94,6 +97,8 @@ export function countedItems(level: number): Item[] {
 }
 
 export const CHANGE_KINDS = ["put", "delete", "expire", "current", "evict"] as const;
+/** Bit of a change's kind that says that its keyspace events follow. */
+export const WITH_EVENTS = 0x80;
 export const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
 
 /** The expiry field of a held range deletion. The expiry of a finished deletion is much later. */

@@ -14,6 +14,7 @@ import {
   WATCH_EXAMINED_MAX,
 } from "../base/limits.ts";
 import { DroppedKeys } from "./dropped_keys.ts";
+import { HistoryNotes, measureNoteBytes } from "./history_notes.ts";
 import type { RecordAddress, RecordHeap } from "./records/record_heap.ts";
 import { CowUint32Array } from "./records/cow_uint32_array.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
@@ -59,6 +60,9 @@ export class WatchHistory {
   #ring: CowUint32Array;
   #first = 0;
   #count = 0;
+  /** Serial number of the oldest event. It is not replicated, and only locates the notes. */
+  #firstSerial = 0;
+  #notes = new HistoryNotes();
   #sizeBytes = 0;
   /** Part of `#sizeBytes` by which single events exceed `HISTORY_EVENT_BYTES_MAX`. */
   #oversizeBytes = 0;
@@ -83,6 +87,11 @@ export class WatchHistory {
   /** Accounted size of the retained events. */
   get sizeBytes(): number {
     return this.#sizeBytes;
+  }
+
+  /** The part of `sizeBytes` that is outside the record heap. */
+  get notesBytes(): number {
+    return this.#notes.sizeBytes;
   }
 
   /** Position of the newest dropped event. */
@@ -111,6 +120,8 @@ export class WatchHistory {
     const copy = new WatchHistory(heap, this.#ring.clone());
     copy.#first = this.#first;
     copy.#count = this.#count;
+    copy.#firstSerial = this.#firstSerial;
+    copy.#notes = this.#notes.clone();
     copy.#sizeBytes = this.#sizeBytes;
     copy.#oversizeBytes = this.#oversizeBytes;
     copy.#floorRevision = this.#floorRevision;
@@ -126,14 +137,15 @@ export class WatchHistory {
   }
 
   /** Appends the change at `address`, and drops the oldest events beyond the limits of `level`. */
-  append(address: RecordAddress, subIndex: number, level: number): void {
+  append(address: RecordAddress, subIndex: number, level: number, redisEvents?: string): void {
     if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst(level);
+    if (redisEvents !== undefined) this.#notes.push(this.#firstSerial + this.#count, redisEvents);
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
     this.#ring.set(at, address);
     this.#ring.set(at + 1, subIndex);
     this.#heap.pin(address);
     this.#count++;
-    const sizeBytes = this.#account(address, 1);
+    const sizeBytes = this.#account(address, redisEvents, 1);
     this.#shareSinceRefresh += Math.max(1 / HISTORY_EVENTS_MAX, sizeBytes / HISTORY_BYTES_MAX);
     if (this.#shareSinceRefresh >= REFRESH_SHARE) {
       this.#shareSinceRefresh = 0;
@@ -158,11 +170,11 @@ export class WatchHistory {
   }
 
   /** Adds the size of the event at `address` to the totals, or subtracts it. Returns the size. */
-  #account(address: RecordAddress, sign: 1 | -1): number {
+  #account(address: RecordAddress, note: string | undefined, sign: 1 | -1): number {
     const page = this.#heap.pageOf(address);
     const at = this.#heap.offsetOf(address);
     const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
-    const sizeBytes = EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
+    const sizeBytes = EVENT_OVERHEAD_BYTES + page.keyLength(at) + value + measureNoteBytes(note);
     this.#sizeBytes += sign * sizeBytes;
     this.#oversizeBytes += sign * Math.max(0, sizeBytes - HISTORY_EVENT_BYTES_MAX);
     return sizeBytes;
@@ -179,7 +191,7 @@ export class WatchHistory {
       const keyAt = page.keyAt(at);
       this.droppedKeys.add(page.bytes, keyAt, keyAt + page.keyLength(at), this.floor, previous);
     }
-    this.#account(address, -1);
+    this.#account(address, this.#notes.shift(this.#firstSerial++), -1);
     this.#first = (this.#first + 1) % HISTORY_EVENTS_MAX;
     this.#count--;
     this.#heap.unpin(address);
@@ -200,9 +212,10 @@ export class WatchHistory {
   }
 
   /** Yields all retained changes, oldest first. */
-  *changes(): Generator<{ readonly place: RecordAddress; readonly subIndex: number }> {
+  *changes(): Generator<{ place: RecordAddress; subIndex: number; redisEvents?: string }> {
     for (let i = 0; i < this.#count; i++) {
-      yield { place: this.#addressAt(i), subIndex: this.#subIndexOf(i) };
+      const redisEvents = this.#notes.find(this.#firstSerial + i);
+      yield { place: this.#addressAt(i), subIndex: this.#subIndexOf(i), redisEvents };
     }
   }
 
@@ -262,8 +275,9 @@ export class WatchHistory {
       const key = this.#heap.pageOf(address).key(this.#heap.offsetOf(address));
       if (!matchesFilter(filter, key)) continue;
       const event = this.eventAt(address, resume.subIndex, wallOffsetMs);
-      events.push(event);
-      sizeBytes += key.length + storedLength(event.value ?? "");
+      const redisEvents = this.#notes.find(this.#firstSerial + i);
+      events.push(redisEvents === undefined ? event : { ...event, redisEvents });
+      sizeBytes += key.length + storedLength(event.value ?? "") + (redisEvents?.length ?? 0);
     }
     return { events, resume: undefined };
   }

@@ -20,7 +20,7 @@ function run(collection, ...words) {
   const cursors = { find: () => undefined, advance: () => "0" };
   const context = { random: new SeededRandom(1), cursors };
   const access = COMMAND_TABLE.named(words[0]).collection({ words, context });
-  const steps = access.run({ find: () => collection, changed() {} }, 0);
+  const steps = access.run({ find: () => collection, changed() {}, announce() {} }, 0);
   let stepBytes = 0;
   for (let pauses = 0;; pauses++) {
     const copied = { bytes: 0 };

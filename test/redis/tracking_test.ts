@@ -180,8 +180,8 @@ Deno.test("subscribers receive keyspace and keyevent notifications", async () =>
   await other.call("SELECT", 2);
   await other.pipeline([["SET", "a", 1], ["LPUSH", "c", 1]]);
   await expectPushes(client, [
-    ["pmessage", "*", "__keyspace@2__:c", "rpush"],
-    ["pmessage", "*", "__keyevent@2__:rpush", "c"],
+    ["pmessage", "*", "__keyspace@2__:c", "lpush"],
+    ["pmessage", "*", "__keyevent@2__:lpush", "c"],
   ]);
   await assertRejects(
     () => other.call("CONFIG", "SET", "notify-keyspace-events", "q"),

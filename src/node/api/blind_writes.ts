@@ -14,6 +14,7 @@ import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
 /** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
 export function asBlindWrite(operation: TxnOperation): Change | undefined {
+  if (operation.redisEvents !== undefined) return undefined;
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };
   }

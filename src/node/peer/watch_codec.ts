@@ -5,7 +5,7 @@
 //             | optional: documents u8 (0 all, 1 latest)
 //   response: the JSON header of peer_codec.ts with `eventCount` and, if a key is leased,
 //             `leaseTtlsMs` (pairs of an event's index and its lease's TTL) and likewise
-//             `wallDeadlinesMs`, then per event:
+//             `wallDeadlinesMs` and `redisEvents`, then per event:
 //             revision f64 | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire, 3 evict)
 //             | key: u16 length, bytes
 //             | for a put: create revision f64 | expiry f64 (0 for none)
@@ -57,14 +57,17 @@ export function readEventsRequest(reader: BytesReader): EventsRequest {
 export function encodeEventsResponse(response: EventsResponse | Failure): Uint8Array<ArrayBuffer> {
   if (!response.ok) return encodeResponse(response, (writer) => writer);
   const { events } = response;
-  const listPairs = (field: "leaseTtlMs" | "wallDeadlineMs") => {
-    const pairs = events.flatMap((event, i) => event[field] ? [[i, event[field]]] : []);
+  const listPairs = (field: "leaseTtlMs" | "wallDeadlineMs" | "redisEvents") => {
+    const pairs = events.flatMap((event, i) =>
+      event[field] === undefined ? [] : [[i, event[field]]]
+    );
     return pairs.length > 0 ? pairs : undefined;
   };
   const counts = {
     eventCount: events.length,
     leaseTtlsMs: listPairs("leaseTtlMs"),
     wallDeadlinesMs: listPairs("wallDeadlineMs"),
+    redisEvents: listPairs("redisEvents"),
   };
   return encodeResponse({ ...response, events: undefined, ...counts }, (writer) => {
     for (const event of events) writeEvent(writer, event);
@@ -88,7 +91,7 @@ function writeEvent(writer: BytesWriter, event: WatchEvent): void {
 export function decodeEventsResponse(bytes: Uint8Array): EventsResponse | Failure {
   const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
-  const { eventCount, leaseTtlsMs, wallDeadlinesMs, ...response } = header;
+  const { eventCount, leaseTtlsMs, wallDeadlinesMs, redisEvents: notes, ...response } = header;
   const events: WatchEvent[] = [];
   for (let i = 0; i < eventCount; i++) events.push(readEvent(reader));
   reader.end();
@@ -96,6 +99,9 @@ export function decodeEventsResponse(bytes: Uint8Array): EventsResponse | Failur
   for (const [i, leaseTtlMs] of leased) events[i] &&= { ...events[i], leaseTtlMs };
   const absolute = new Map<number, number>(wallDeadlinesMs);
   for (const [i, wallDeadlineMs] of absolute) events[i] &&= { ...events[i], wallDeadlineMs };
+  for (const [i, redisEvents] of new Map<number, string>(notes)) {
+    events[i] &&= { ...events[i], redisEvents };
+  }
   return { ...response, events };
 }
 

@@ -22,6 +22,7 @@ import {
 import { Cost, runIndivisible, spend, spendBytes } from "../../redis_data/budget.ts";
 import type { PatchedString } from "../../redis_data/patched_string.ts";
 import type { HeadroomMeter } from "../headroom.ts";
+import type { EventName } from "../../redis_data/events.ts";
 
 /** Type of a key's value as Redis clients see it. */
 export type ValueType = Kind | "string";
@@ -64,6 +65,11 @@ export interface CollectionAccessor {
    * unless it is a stream. `ackedCount` is the number of its entries that were acknowledged.
    */
   changed(key: Key, ackedCount?: number): void;
+  /**
+   * Announces a keyspace event of a key that has just been changed or replaced. `new` and `del` are
+   * added if the key has been created or emptied.
+   */
+  announce(key: Key, name: EventName): void;
   /** Gives an existing key a new revision, although its value is unchanged. */
   touch(key: Key): void;
   /** Replaces the key's value. Its TTL is cleared, unless `expiry` keeps it. */

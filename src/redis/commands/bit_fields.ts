@@ -163,7 +163,10 @@ function bitField(call: PlanCall): CollectionAccess {
       const bits = new Bits(text);
       bits.grow(length);
       const replies = operations.map((operation) => apply(bits, operation));
-      if (bits.isChanged) collections.changed(key);
+      if (bits.isChanged) {
+        collections.changed(key);
+        collections.announce(key, "setbit");
+      }
       return replies;
     },
   };

@@ -67,6 +67,7 @@ function withKeyPrefix(command: Command, database: number): Command {
   const work = (plan: OperationPlan): OperationPlan => ({
     ...plan,
     operations: plan.operations.map((operation) => moveOperation(operation, there)),
+    ...plan.events && { events: plan.events.map(({ key, name }) => ({ key: there(key), name })) },
   });
   const edit = ({ keys, isBulk, run }: CollectionAccess): CollectionAccess => ({
     isBulk,
@@ -134,6 +135,7 @@ function prefixAccessor(
     open: (key, kind) => collections.open(there(key), kind),
     openString: (key) => collections.openString(there(key)),
     changed: (key, ackedCount) => collections.changed(there(key), ackedCount),
+    announce: (key, name) => collections.announce(there(key), name),
     touch: (key) => collections.touch(there(key)),
     replace: (key, ...rest) => collections.replace(there(key), ...rest),
     operate: (operations) =>

@@ -59,7 +59,12 @@ function rename(replaces: boolean): (call: PlanCall) => ReadModifyWrite {
         : isCollectionMarker(source.value)
         ? [{ kind: "move", key: to, from }]
         : [putCopy(to, source), { kind: "delete", key: from }];
-      return { operations, reply: () => replaces ? OK : 1 };
+      const events = from === to ? [] : [
+        { key: to, name: "new" },
+        { key: from, name: "rename_from" },
+        { key: to, name: "rename_to" },
+      ] as const;
+      return { operations, events, reply: () => replaces ? OK : 1 };
     },
   });
 }
@@ -98,7 +103,8 @@ function copy({ words, client }: PlanCall, database: number): ReadModifyWrite {
       const operation = isCollectionMarker(source.value)
         ? copyLargeCollection(to, source, listsOf(from))
         : putCopy(to, source);
-      return { operations: [operation], reply: () => 1 };
+      const events = [{ key: to, name: "new" }, { key: to, name: "copy_to" }] as const;
+      return { operations: [operation], events, reply: () => 1 };
     },
   };
 }

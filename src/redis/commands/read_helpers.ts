@@ -91,6 +91,7 @@ export function asPlainReads(
         openString: (key) => new PatchedString(readString(records.get(key)) ?? ""),
         open: unchangeable,
         changed: unchangeable,
+        announce: unchangeable,
         touch: unchangeable,
         replace: unchangeable,
         operate: unchangeable,

@@ -1,6 +1,5 @@
 // Keyspace notifications on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. They are
-// derived from the watch history, which records a key's new value but not the command, so event
-// names depend only on the value's type.
+// read from the watch history, in which each change has its events (`redis_data/events.ts`).
 
 import type { Clock } from "../../platform/ports.ts";
 import type { Key, WatchEvent } from "../../store/types.ts";
@@ -10,21 +9,12 @@ import type { Channels } from "./channels.ts";
 import type { SubscriptionKind } from "../client.ts";
 import { splitDatabaseKey } from "../../redis_data/databases.ts";
 import { literalPrefix } from "../glob.ts";
-import { kindOf } from "../../redis_data/codec.ts";
+import { EVENT_CLASSES, type KeyEvent, listEvents } from "../../redis_data/events.ts";
 
 /** Event classes that `A` stands for, in Redis's order. `REST` has the remaining flags. */
 const CLASSES = "g$lshzxetd";
 const REST = "nKEm";
-
-/** Event class and event name for a write, by the type of the new value. */
-const NAMES = {
-  string: ["$", "set"],
-  list: ["l", "rpush"],
-  set: ["s", "sadd"],
-  hash: ["h", "hset"],
-  zset: ["z", "zadd"],
-  stream: ["t", "xadd"],
-} as const;
+const REMOVALS = { delete: "del", expire: "expired" } as const;
 
 /**
  * Normalizes a `notify-keyspace-events` value as Redis does. Returns undefined if a flag is
@@ -63,6 +53,8 @@ export class Notifications {
    */
   readonly #audiences = { meant: 0, others: 0 };
   #following: Promise<void> | undefined;
+  /** The keys that the current revision has created. A second write of one looks like the first. */
+  readonly #created = new Set<Key>();
 
   /** @param leads returns whether this node leads the partition of a key */
   constructor(
@@ -139,19 +131,20 @@ export class Notifications {
     // Pub/Sub delivery is at most once, so missed notifications are dropped.
   }
 
-  changed(
-    { key, kind, evicted, contentType = "", revision, createRevision, expiresAtMs }: WatchEvent,
-  ): void {
-    if (evicted) return this.#notify(key, "e", "evicted");
-    if (kind === "delete") return this.#notify(key, "g", "del");
-    if (kind === "expire") return this.#notify(key, "x", "expired");
-    if (createRevision === revision) this.#notify(key, "n", "new");
-    const [eventClass, event] = NAMES[kindOf(contentType) ?? "string"];
-    this.#notify(key, eventClass, event);
-    if (expiresAtMs !== undefined) this.#notify(key, "g", "expire");
+  changed(change: WatchEvent): void {
+    const { key, kind, evicted, contentType, revision, createRevision, redisEvents } = change;
+    if (change.subIndex === 0) this.#created.clear();
+    const isCreated = createRevision === revision && !this.#created.has(key);
+    if (isCreated) this.#created.add(key);
+    else if (kind !== "put") this.#created.delete(key);
+    const removal = evicted ? "evicted" : kind === "put" ? undefined : REMOVALS[kind];
+    const hasExpiry = change.expiresAtMs !== undefined;
+    const summary = { key, removal, contentType, isCreated, hasExpiry, redisEvents } as const;
+    for (const event of listEvents(summary)) this.#notify(event);
   }
 
-  #notify(key: string, eventClass: string, event: string): void {
+  #notify({ key, name: event }: KeyEvent): void {
+    const eventClass = EVENT_CLASSES[event];
     const { database, name } = splitDatabaseKey(key);
     const { flags } = this;
     const isOn = flags !== "";

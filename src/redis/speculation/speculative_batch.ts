@@ -203,7 +203,7 @@ function buildResult(
     kind: "executed",
     replies,
     writers,
-    operations: readSet.translate(operations),
+    operations: txn.events.attachTo(readSet.translate(operations), (key) => keyspace.homeOf(key)),
     compares,
     untidy: txn.keysNeedingGc(),
     done: (commit, countMax) => txn.done(commit, countMax),

@@ -50,6 +50,8 @@ export interface WriteSetOptions {
   takeEdits(key: Key): Uint8Array;
   /** Returns whether the key's collection is known to be too large for a conversion. */
   staysInline(key: Key): boolean;
+  /** Returns whether a command has announced an event of the key, which needs an operation. */
+  hasEvent?(key: Key): boolean;
   /**
    * Whether JSON values are known to be stored inline. A splice of a large collection would fail.
    */
@@ -308,7 +310,7 @@ export class WriteSet {
     const isKept = expiry.kind === "keep" ||
       expiry.kind === "none" && this.#before(key)?.expiresAtMs === undefined;
     // A TTL that was changed and changed back still needs a new revision, for WATCH.
-    const isUntouched = isKept && own.length === 0;
+    const isUntouched = isKept && own.length === 0 && !this.#options.hasEvent?.(key);
     if (edits.length === 0) return isUntouched ? undefined : { kind: "touch", key, expiry };
     return { kind: "edit", key, contentType, isNew: false, edits, ...(isKept ? {} : { expiry }) };
   }

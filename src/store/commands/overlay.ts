@@ -39,8 +39,11 @@ interface ExpiryOrigin {
 
 /** A buffered write: a new record or a removal. */
 export type Change =
-  | RecordView & EventDetails & ExpiryOrigin
-  | { readonly removed: "delete" | "expire"; readonly key: Key };
+  & (
+    | RecordView & EventDetails & ExpiryOrigin
+    | { readonly removed: "delete" | "expire"; readonly key: Key }
+  )
+  & { redisEvents?: string };
 
 /** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
 export type LimitError = "range-too-large" | "txn-too-large";
@@ -124,7 +127,7 @@ export class Overlay {
     return this.#leases;
   }
 
-  #isLive({ expiresAtMs }: RecordView): boolean {
+  #isLive({ expiresAtMs }: Partial<RecordView>): boolean {
     return expiresAtMs === undefined || expiresAtMs > this.#timeMs;
   }
 
@@ -263,6 +266,19 @@ export class Overlay {
     this.#written.set(key, undefined);
     this.changes.push({ removed: kind, key });
     if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
+  }
+
+  /**
+   * Gives an operation's events to its change of `key`. Its changes start at index `first`. The
+   * others announce nothing, except for the removal of an expired record.
+   */
+  attachEvents(first: number, key: Key | undefined, redisEvents: string): void {
+    for (let at = first; at < this.changes.length; at++) {
+      const change = this.changes[at];
+      const isReaped = "removed" in change && change.removed === "expire" &&
+        !this.#isLive(this.#table.get(change.key) ?? {});
+      if (!isReaped) change.redisEvents = change.key === key ? redisEvents : "";
+    }
   }
 
   /** Grants this transaction's lease. Returns false if its owner has too many leases. */

@@ -30,6 +30,7 @@ import {
   type MaybeSteps,
   type Steps,
 } from "../../../redis_data/steps.ts";
+import type { EventName } from "../../../redis_data/events.ts";
 
 /**
  * Builds a handler that reads the collection under the first key. The reply is `none` if the key is
@@ -63,10 +64,11 @@ export interface Change {
 
 /**
  * Builds a handler that modifies the collection under the first key, starting empty if the key is
- * absent.
+ * absent. A modification announces `event`.
  */
 export function writeCommand<K extends CollectionKind>(
   kind: K,
+  event: EventName,
   change: (
     collection: CollectionKinds[K],
     call: PlanCall,
@@ -78,7 +80,9 @@ export function writeCommand<K extends CollectionKind>(
       keys: [key],
       run: (collections) =>
         afterSteps(change(collections.open(key, kind), call), ({ reply, did }) => {
-          if (did) collections.changed(key);
+          if (!did) return reply;
+          collections.changed(key);
+          collections.announce(key, event);
           return reply;
         }),
     };
@@ -88,8 +92,9 @@ export function writeCommand<K extends CollectionKind>(
 /** Builds the handler of SREM, HDEL or ZREM. */
 export function removeCommand(
   kind: Exclude<CollectionKind, "list">,
+  event: EventName,
 ): (call: PlanCall) => CollectionAccess {
-  return writeCommand(kind, function* (collection, { words }) {
+  return writeCommand(kind, event, function* (collection, { words }) {
     const remove = (member: string) => collection.delete(member);
     const count = yield* countInSteps(words.slice(2), remove, Cost.hashedMember);
     return { reply: count, did: count > 0 };
@@ -128,6 +133,7 @@ export type PopFirst<Item> = (
 
 export function popFirst<K extends "list" | "zset", Item>(
   kind: K,
+  event: EventName,
   take: (collection: CollectionKinds[K], count: number) => Steps<readonly Item[]>,
 ): PopFirst<Item> {
   return function* (collections, keys, count) {
@@ -136,6 +142,7 @@ export function popFirst<K extends "list" | "zset", Item>(
       if (collection === undefined) continue;
       const taken = yield* take(collection, count);
       collections.changed(key);
+      collections.announce(key, event);
       return [key, taken];
     }
     return NULL_ARRAY;

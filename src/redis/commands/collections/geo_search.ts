@@ -103,6 +103,8 @@ export function search(words: readonly string[], form: SearchForm): CollectionAc
         ({ member, score, distance }) => ({ member, score: storesDistances ? distance : score }),
       );
       collections.replace(destination, "zset", yield* SortedSet.from(members));
+      const event = words[0] === "geosearchstore" ? words[0] : "georadiusstore";
+      collections.announce(destination, members.length > 0 ? event : "del");
       return members.length;
     },
   };

@@ -38,6 +38,9 @@ import { readRange } from "../../../redis_data/large_collections.ts";
 
 export type End = "left" | "right";
 
+const PUSHES = { left: "lpush", right: "rpush" } as const;
+const POPS = { left: "lpop", right: "rpop" } as const;
+
 export function parseEnd(word: string): End {
   const end = word.toLowerCase();
   if (end === "left" || end === "right") return end;
@@ -116,7 +119,7 @@ function* search(
 }
 
 function pushing(end: End, needsList = false): Behavior {
-  const edit = writeCommand("list", function* (list, { words }) {
+  const edit = writeCommand("list", PUSHES[end], function* (list, { words }) {
     if (needsList && list.length === 0) return { reply: 0, did: false };
     yield* push(list, end, words.slice(2));
     return { reply: list.length, did: true };
@@ -140,7 +143,7 @@ function popping(end: End): Behavior {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
-    return writeCommand("list", (list) => pop(list, count))(call);
+    return writeCommand("list", POPS[end], (list) => pop(list, count))(call);
   };
   return { arity: -2, flags: ["write", "fast"], reveals: () => true, collection: edit };
 }
@@ -164,18 +167,20 @@ function* moveOne(
   collections.changed(from);
   yield* push(target, into, taken);
   collections.changed(to);
+  collections.announce(to, PUSHES[into]);
+  collections.announce(from, POPS[out]);
   return taken[0];
 }
 
 export function popFirstList(word: string): PopFirst<string> {
   const end = parseEnd(word);
-  return popFirst("list", (list, count) => take(list, end, count));
+  return popFirst("list", POPS[end], (list, count) => take(list, end, count));
 }
 
 function insert(call: PlanCall): CollectionAccess {
   const where = call.words[2].toLowerCase();
   if (where !== "before" && where !== "after") throw syntaxError();
-  return writeCommand("list", function* (list, { words: [, , , pivot, member] }) {
+  return writeCommand("list", "linsert", function* (list, { words: [, , , pivot, member] }) {
     if (list.length === 0) return { reply: 0, did: false };
     const [at] = yield* search(list, pivot, "left", 1);
     if (at === undefined) return { reply: -1, did: false };
@@ -311,7 +316,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write", "denyoom"],
       summary: "Replaces the element at an index.",
-      collection: writeCommand("list", (list, { words: [, , indexText, member] }) => {
+      collection: writeCommand("list", "lset", (list, { words: [, , indexText, member] }) => {
         if (list.length === 0) throw new CommandError("ERR no such key");
         const index = parseInteger(indexText);
         const at = index < 0 ? list.length + index : index;
@@ -333,7 +338,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write"],
       summary: "Removes elements that equal a value.",
-      collection: writeCommand("list", remove),
+      collection: writeCommand("list", "lrem", remove),
     },
     {
       name: "ltrim",
@@ -355,6 +360,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
             // As in Redis, a trim that removes nothing still triggers WATCH.
             if (list.length < before) collections.changed(key);
             else collections.touch(key);
+            collections.announce(key, "ltrim");
             return OK;
           },
         };

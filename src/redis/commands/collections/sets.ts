@@ -33,6 +33,7 @@ import {
 } from "./command_builders.ts";
 import { Cost, hashCost, isPauseDue, spend } from "../../../redis_data/budget.ts";
 import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import type { EventName } from "../../../redis_data/events.ts";
 
 type Members = CollectionKinds["set"];
 
@@ -96,7 +97,7 @@ function combining(combine: Combine): Behavior {
   return { arity: -2, flags: ["readonly"], keys: ALL_KEYS, collection: edit };
 }
 
-function storing(combine: Combine): Behavior {
+function storing(combine: Combine, event: EventName): Behavior {
   const edit = ({ words }: PlanCall): CollectionAccess => {
     const [, into, ...keys] = words;
     return {
@@ -104,6 +105,7 @@ function storing(combine: Combine): Behavior {
       *run(collections) {
         const made = yield* combineSets(collections, keys, combine);
         collections.replace(into, "set", made);
+        collections.announce(into, made.size > 0 ? event : "del");
         return made.size;
       },
     };
@@ -140,7 +142,7 @@ function pop(call: PlanCall): CollectionAccess {
   const limit = count === undefined
     ? 1
     : parseIntegerAtLeast(count, 0, "value is out of range, must be positive");
-  return writeCommand("set", function* (set) {
+  return writeCommand("set", "spop", function* (set) {
     const found = yield* sample(set, limit, call);
     yield* forEachInSteps(found, (member) => set.delete(member), Cost.hashedMember);
     const reply = count === undefined ? found[0] ?? null : new SetReply(found);
@@ -159,9 +161,11 @@ function move({ words: [, from, to, member] }: PlanCall): CollectionAccess {
       if (from === to) return 1;
       source.delete(member);
       collections.changed(from);
+      collections.announce(from, "srem");
       if (target.has(member)) return 1;
       target.add(member);
       collections.changed(to);
+      collections.announce(to, "sadd");
       return 1;
     },
   };
@@ -177,7 +181,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "denyoom", "fast"],
       summary: "Adds members and returns the number added.",
-      collection: writeCommand("set", function* (set, { words }) {
+      collection: writeCommand("set", "sadd", function* (set, { words }) {
         const before = set.size;
         yield* forEachInSteps(words.slice(2), (member) => set.add(member), Cost.insertedMember);
         return { reply: set.size - before, did: set.size > before };
@@ -188,7 +192,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      collection: removeCommand("set"),
+      collection: removeCommand("set", "srem"),
     },
     {
       name: "smembers",
@@ -263,17 +267,17 @@ export const SET_COMMANDS: readonly Command[] = family(
     {
       name: "sinterstore",
       summary: "Stores the intersection of sets.",
-      ...storing(intersection),
+      ...storing(intersection, "sinterstore"),
     },
     {
       name: "sunionstore",
       summary: "Stores the union of sets.",
-      ...storing(union),
+      ...storing(union, "sunionstore"),
     },
     {
       name: "sdiffstore",
       summary: "Stores the difference of sets.",
-      ...storing(difference),
+      ...storing(difference, "sdiffstore"),
     },
     {
       name: "sintercard",

@@ -13,6 +13,7 @@ import { tryParseDouble } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import type { EventName } from "../../../redis_data/events.ts";
 
 /**
  * An input with its weight applied. Intersections and differences list only one input and look its
@@ -163,7 +164,7 @@ function replying(combine: Combine): (call: PlanCall) => CollectionAccess {
   };
 }
 
-function storing(combine: Combine): (call: PlanCall) => CollectionAccess {
+function storing(combine: Combine, event: EventName): (call: PlanCall) => CollectionAccess {
   return ({ words }) => {
     const into = words[1];
     const options = parseOptions(words, 2, combine === difference);
@@ -174,6 +175,7 @@ function storing(combine: Combine): (call: PlanCall) => CollectionAccess {
         // Weights can produce -0, which appears in replies but is stored as 0.
         const members = scores.entries().map(([member, score]) => ({ member, score: score + 0 }));
         collections.replace(into, "zset", yield* SortedSet.from(members));
+        collections.announce(into, scores.size > 0 ? event : "del");
         return scores.size;
       },
     };
@@ -245,20 +247,20 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly Command[] = family(
       ...writes,
       name: "zunionstore",
       summary: "Stores the union of sorted sets.",
-      collection: storing(union),
+      collection: storing(union, "zunionstore"),
     },
     {
       ...writes,
       name: "zinterstore",
       summary: "Stores the intersection of sorted sets.",
-      collection: storing(intersection),
+      collection: storing(intersection, "zinterstore"),
     },
     {
       ...writes,
       name: "zdiffstore",
       since: "6.2.0",
       summary: "Stores the difference of sorted sets.",
-      collection: storing(difference),
+      collection: storing(difference, "zdiffstore"),
     },
   ],
 );

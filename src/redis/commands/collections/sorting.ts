@@ -204,6 +204,7 @@ function sort({ client, words, database }: PlanCall, mayStore: boolean): Collect
       }, get.length * Cost.readMember);
       if (into === undefined) return results;
       collections.replace(into, "list", results.map((result) => result ?? ""));
+      collections.announce(into, results.length > 0 ? "sortstore" : "del");
       return results.length;
     },
   };

@@ -21,6 +21,7 @@ import { Cost, spend } from "../../../redis_data/budget.ts";
 import { afterSteps, mapInSteps, type MaybeSteps, type Steps } from "../../../redis_data/steps.ts";
 import type { Change } from "./command_builders.ts";
 import { REDIS_DELIVERIES_MAX, TXN_SIZE_BYTES_MAX } from "../../../base/limits.ts";
+import type { EventName } from "../../../redis_data/events.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
 export function parseId(text: string, sequence?: string): StreamId {
@@ -89,10 +90,11 @@ export function subcommandError(name: string): CommandError {
 
 /**
  * Builds a handler that modifies the stream under the first key. The reply is `none` if the key is
- * absent.
+ * absent. A modification announces `event`, if there is one.
  */
 export function streamWriteCommand(
   none: Reply | ((call: PlanCall) => Reply),
+  event: EventName | undefined,
   change: (stream: Stream, call: PlanCall, timeMs: number) => MaybeSteps<Change>,
 ): (call: PlanCall) => CollectionAccess {
   return (call) => {
@@ -104,6 +106,7 @@ export function streamWriteCommand(
         if (stream === undefined) return typeof none === "function" ? none(call) : none;
         return afterSteps(change(stream, call, timeMs), ({ reply, did, ackedCount }) => {
           if (did) collections.changed(key, ackedCount);
+          if (did && event !== undefined) collections.announce(key, event);
           return reply;
         });
       },

@@ -8,7 +8,7 @@ import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
 import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { type Change } from "./command_builders.ts";
+import type { Change } from "./command_builders.ts";
 import {
   parseId,
   parseIdOrBound,
@@ -22,6 +22,7 @@ import {
   type MaybeSteps,
 } from "../../../redis_data/steps.ts";
 import { Cost } from "../../../redis_data/budget.ts";
+import type { EventName } from "../../../redis_data/events.ts";
 
 interface Options {
   readonly makesStream: boolean;
@@ -58,6 +59,7 @@ function requireStream(collections: CollectionAccessor, key: string): Stream {
 
 /** Builds a handler that modifies an existing consumer group. */
 function changingGroup(
+  event: EventName,
   change: (
     group: ConsumerGroup,
     call: PlanCall,
@@ -76,7 +78,9 @@ function changingGroup(
           throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
         }
         return afterSteps(change(group, call, stream, timeMs), ({ reply, did }) => {
-          if (did) collections.changed(key);
+          if (!did) return reply;
+          collections.changed(key);
+          collections.announce(key, event);
           return reply;
         });
       },
@@ -99,6 +103,7 @@ function create(call: PlanCall): CollectionAccess {
       stream.addGroup(name, last, read);
       if (found === undefined) collections.replace(key, "stream", stream);
       else collections.changed(key);
+      collections.announce(key, "xgroup-create");
       return OK;
     },
   };
@@ -106,7 +111,7 @@ function create(call: PlanCall): CollectionAccess {
 
 function setId(call: PlanCall): CollectionAccess {
   const { read } = parseOptions(call);
-  return changingGroup((group, { words: [, , , from] }, { last }) => {
+  return changingGroup("xgroup-setid", (group, { words: [, , , from] }, { last }) => {
     group.last = from === "$" ? last : parseIdOrBound(from);
     group.read = read;
     return { reply: OK, did: true };
@@ -119,6 +124,7 @@ function destroy({ words: [, key, name] }: PlanCall): CollectionAccess {
     run: (collections) => {
       if (!requireStream(collections, key).groups.delete(name)) return 0;
       collections.changed(key);
+      collections.announce(key, "xgroup-destroy");
       return 1;
     },
   };
@@ -156,34 +162,44 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       flags: ["write", "denyoom"],
       since: "6.2.0",
       summary: "Adds a consumer to a group.",
-      collection: changingGroup(({ seenMs }, { words: [, , , consumer] }, _, timeMs) => {
-        if (seenMs.has(consumer)) return { reply: 0, did: false };
-        seenMs.set(consumer, timeMs);
-        return { reply: 1, did: true };
-      }),
+      collection: changingGroup(
+        "xgroup-createconsumer",
+        ({ seenMs }, { words: [, , , consumer] }, _, timeMs) => {
+          if (seenMs.has(consumer)) return { reply: 0, did: false };
+          seenMs.set(consumer, timeMs);
+          return { reply: 1, did: true };
+        },
+      ),
     },
     {
       name: "xgroup|delconsumer",
       arity: 5,
       flags: ADMINISTERS,
       summary: "Removes a consumer and returns the number of its pending entries.",
-      collection: changingGroup(function* (group, { words: [, , , consumer] }) {
-        const did = group.seenMs.has(consumer);
-        return { reply: yield* group.removeConsumer(consumer), did };
-      }),
+      collection: changingGroup(
+        "xgroup-delconsumer",
+        function* (group, { words: [, , , consumer] }) {
+          const did = group.seenMs.has(consumer);
+          return { reply: yield* group.removeConsumer(consumer), did };
+        },
+      ),
     },
     {
       name: "xack",
       arity: -4,
       flags: ["write", "fast"],
       summary: "Acknowledges pending entries and returns the number acknowledged.",
-      collection: streamWriteCommand(0, function* (stream, { words: [, , name, ...texts] }) {
-        const group = stream.groups.get(name);
-        if (group === undefined) return { reply: 0, did: false };
-        const ids = yield* mapInSteps(texts, (text) => parseId(text), Cost.streamId);
-        const count = yield* countInSteps(ids, (id) => group.release(id));
-        return { reply: count, did: count > 0, ackedCount: count };
-      }),
+      collection: streamWriteCommand(
+        0,
+        undefined,
+        function* (stream, { words: [, , name, ...texts] }) {
+          const group = stream.groups.get(name);
+          if (group === undefined) return { reply: 0, did: false };
+          const ids = yield* mapInSteps(texts, (text) => parseId(text), Cost.streamId);
+          const count = yield* countInSteps(ids, (id) => group.release(id));
+          return { reply: count, did: count > 0, ackedCount: count };
+        },
+      ),
     },
   ],
 );

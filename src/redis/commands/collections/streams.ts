@@ -45,9 +45,11 @@ function add(call: PlanCall): CollectionAccess {
       }
       const id = nextId(stream, newId, toWallTimeMs(timeMs, collections.wallOffsetMs(key)));
       stream.add({ id, fields, values });
-      if (trimming !== undefined) stream.trim(trimming);
+      const isTrimmed = trimming !== undefined && stream.trim(trimming) > 0;
       if (found === undefined) collections.replace(key, "stream", stream);
       else collections.changed(key);
+      collections.announce(key, "xadd");
+      if (isTrimmed) collections.announce(key, "xtrim");
       return id;
     },
   };
@@ -55,7 +57,7 @@ function add(call: PlanCall): CollectionAccess {
 
 function trim(call: PlanCall): CollectionAccess {
   const trimming = parseStreamOptions(call, false).trimming!;
-  return streamWriteCommand(0, (stream) => {
+  return streamWriteCommand(0, "xtrim", (stream) => {
     const count = stream.trim(trimming);
     return { reply: count, did: count > 0 };
   })(call);
@@ -102,7 +104,7 @@ function setId(call: PlanCall): CollectionAccess {
   const none = () => {
     throw new CommandError("ERR no such key");
   };
-  return streamWriteCommand(none, (stream) => {
+  return streamWriteCommand(none, "xsetid", (stream) => {
     const top = stream.entries.at(-1);
     if (top !== undefined && compareIds(id, top.id) < 0) {
       throw new CommandError(
@@ -157,7 +159,7 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes entries and returns the number deleted.",
-      collection: streamWriteCommand(0, function* (stream, { words }) {
+      collection: streamWriteCommand(0, "xdel", function* (stream, { words }) {
         const ids = yield* mapInSteps(words.slice(2), (text) => parseId(text), Cost.streamId);
         const count = yield* countInSteps(ids, (id) => stream.delete(id));
         return { reply: count, did: count > 0 };

@@ -172,8 +172,10 @@ export function readForGroup(
         ? yield* deliverNew(shared, options, name, timeMs, left)
         : yield* redeliverPending(shared, parseId(after), options, name, timeMs, left);
       if (entries.length === 0 && after === ">") continue;
+      const isNew = !shared.group.seenMs.has(name);
       shared.group.seenMs.set(name, timeMs);
       collections.changed(key);
+      if (isNew) collections.announce(key, "xgroup-createconsumer");
       replies.push([key, entries]);
     }
     return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);

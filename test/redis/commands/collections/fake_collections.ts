@@ -77,6 +77,8 @@ export class FakeCollections {
     this.changed(key);
   }
 
+  announce() {}
+
   changed(key) {
     const { kind, value } = this.values.get(key) ?? this.#opened.get(key);
     this.replace(key, kind, value);

@@ -162,7 +162,8 @@ export class Stage implements BurstHost {
   }
 
   #findFeatureLevel(): number {
-    const levels = listStores(this.nodes).map(({ level }) => level);
+    const maps = this.nodes.flatMap(({ process }) => process?.running?.topology.map ?? []);
+    const levels = [...listStores(this.nodes), ...maps].map(({ level }) => level);
     // A replica that has just started briefly has a lower level.
     if (levels.length > 0) this.#featureLevel = Math.max(this.#featureLevel, Math.min(...levels));
     return this.#featureLevel;

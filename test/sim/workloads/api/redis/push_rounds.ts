@@ -1,4 +1,4 @@
-// Rounds on what the server pushes: Pub/Sub messages, keyspace notifications and invalidations.
+// Rounds on what the server pushes: Pub/Sub messages and invalidations.
 // Under faults, a message may be missing. It is never wrong, repeated or out of order.
 
 import { assert, assertEquals } from "@std/assert";
@@ -87,56 +87,6 @@ async function checkDeferredPublish(subscriber: Session, publisher: Session, isR
     return received.push(...await subscriber.receive()) > 0 || !isReliable;
   });
   if (received.length > 0) assertEquals(received, [["message", name, "committed"]]);
-}
-
-/** Requests on an absent key, and the events that each causes. */
-const WRITES: readonly (readonly [request: string, ...events: string[]])[] = [
-  ["SET K v", "set"],
-  ["SET K v EX 100000", "set", "expire"],
-  ["HSET K f v", "hset"],
-  ["LPUSH K v", "rpush"],
-  ["SADD K v", "sadd"],
-  ["ZADD K 1 v", "zadd"],
-  ["XADD K * f v", "xadd"],
-];
-
-export async function checkNotifications(round: Round): Promise<void> {
-  const { name, env: { random, hasClockFaults, mayExpireLate } } = round;
-  const subscriber = await round.connect({ resp: random.pick(RESP_VERSIONS) });
-  const writer = await round.connect();
-  // Both settings give an explicit subscriber the same events, so rounds cannot disturb each other.
-  await writer.expect([
-    ["CONFIG", "SET", "notify-keyspace-events", random.pick(["", "KEA"])],
-    "OK",
-  ]);
-  const database = random.pick([0, 2]);
-  const channel = `__keyspace@${database}__:${name}`;
-  await subscriber.receive(
-    random.pick([`subscribe ${channel}`, `psubscribe ${channel.slice(0, -1)}[${name.at(-1)}]`]),
-  );
-  await writer.expect([`SELECT ${database}`, "OK"]);
-  const expected: string[] = [];
-  const received: unknown[] = [];
-  for (let step = 0; step < 4; step++) {
-    const [request, ...events] = random.pick(
-      hasClockFaults || mayExpireLate ? WRITES.slice(2) : WRITES,
-    );
-    await writer.expect([request.replace("K", name), /^(OK|1|\d+-\d+)$/]);
-    received.push(...await subscriber.receive());
-    await writer.expect([`DEL ${name}`, 1]);
-    expected.push(...events, "del");
-  }
-  // A short watch history can lose any of the events, but not all of them.
-  await round.waitFor(
-    "an event arrived",
-    async () => received.push(...await subscriber.receive()) > 0,
-  );
-  let at = 0;
-  for (const message of received as string[][]) {
-    assertEquals(message.at(-2), channel);
-    at = expected.indexOf(message.at(-1)!, at) + 1;
-    assert(at > 0, `the events ${received.join("; ")} are not among ${expected}`);
-  }
 }
 
 /** Checks that a client-side cache learns of every change to its keys, and of no other change. */

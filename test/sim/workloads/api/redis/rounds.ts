@@ -19,7 +19,8 @@ import {
   checkSpreadCollections,
 } from "./limit_rounds.ts";
 import { checkConditionalWrites, checkDump, checkFunctions } from "./newer_rounds.ts";
-import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
+import { checkNotifications } from "./event_rounds.ts";
+import { checkPubSub, checkTracking } from "./push_rounds.ts";
 import { Interrupted, Round } from "./round.ts";
 import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
 

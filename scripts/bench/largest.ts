@@ -14,6 +14,7 @@ import { GROWING_INPUTS, type GrowingInput } from "./support/growing_inputs.ts";
 import { acceptsCommands, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
+import { sleep } from "../support/wait.ts";
 
 /** Maximum response time at which another server counts as accepting a size. */
 const RESPONSE_MS_MAX = 5_000;
@@ -39,7 +40,7 @@ await using versions = await startVersions(options.against, () => ({
 await using redis = options.redis ? new RedisServer("no") : undefined;
 for (let i = 0; redis !== undefined && !await acceptsCommands(redis.port); i++) {
   if (i === 100) throw new Error("Cannot measure Redis: it did not start");
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await sleep(100);
 }
 const [ownPort, otherPort] = Object.values(versions.clusters).map(({ nodes }) =>
   nodes[0].redis.plain

@@ -99,7 +99,7 @@ async function countElections(): Promise<number> {
       const transferCount = await sumMetric(cluster.nodes, "transfers_won_total");
       return await sumMetric(cluster.nodes, "elections_won_total") - transferCount;
     }
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await sleep(200);
   }
   const logs = cluster.nodes.map(({ logFile }) => Deno.readTextFileSync(logFile).slice(-1000));
   throw new Error(`A node died after ${JSON.stringify(rows.at(-1))}:\n${logs.join("\n")}`);
@@ -109,7 +109,7 @@ async function countElections(): Promise<number> {
 async function takeStallMs(): Promise<number> {
   // A round trip to each node, and a pause in which the probes' timers run.
   await Promise.all(cluster.nodes.map(({ redis }) => send(redis.plain, [])));
-  await new Promise((resolve) => setTimeout(resolve, 5));
+  await sleep(5);
   return Math.round(Math.max(...cluster.nodes.flatMap(({ dataDir }) => {
     const stalls = Deno.readTextFileSync(`${dataDir}.stalls`).split("\n").map(Number);
     Deno.truncateSync(`${dataDir}.stalls`);

@@ -6,6 +6,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { constants } from "node:os";
 import process from "node:process";
 import type { Signal } from "./io.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const IS_WINDOWS = Deno.build.os === "windows";
 const POLL_INTERVAL_MS = 50;
@@ -75,7 +76,7 @@ export class ProcessTree {
   /** Returns the exit code once the whole tree has exited. Rejects with {@linkcode NotRun}. */
   async ended(): Promise<number> {
     const code = await this.#exit;
-    while (this.#isRunning()) await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
+    while (this.#isRunning()) await sleep(POLL_INTERVAL_MS);
     return code;
   }
 

@@ -1,9 +1,10 @@
 // Formats the `kv` commands that a tool suggests, so that they can be pasted into bash or zsh.
 
-import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { shellQuote } from "../base/shell_quote.ts";
 import type { GlobalOptions } from "./context.ts";
-import { base64Url, decodeLatin1, printable } from "./format.ts";
+import { decodeLatin1, printable } from "./format.ts";
+import { encodeBase64Url } from "../base/base64url.ts";
 
 /** Flags by name. A flag with `true` has no value, and a flag with an array is repeated. */
 export type Flags = Readonly<
@@ -27,7 +28,7 @@ export function encodeKeyWords(keys: readonly string[]): { words: string[]; key6
   if (texts.every((text): text is string => typeof text === "string" && printable(text) === text)) {
     return { words: texts, key64: false };
   }
-  return { words: keys.map((key) => base64Url(bytesFromLatin1(key))), key64: true };
+  return { words: keys.map((key) => encodeBase64Url(key)), key64: true };
 }
 
 /** Returns the flags with which another command reaches the same cluster. */

@@ -5,6 +5,7 @@ import type { ClusterView } from "../client/mod.ts";
 import { durationText, formatCount, sizeText, tableLines, truncate } from "./format.ts";
 import { newestView, type NodeResponse } from "./endpoints.ts";
 import { findLeaderView, findPartitionLag, type ShownLag } from "./lag.ts";
+import { quantile } from "../base/quantile.ts";
 
 /** One sample of all nodes. */
 export interface Sample {
@@ -160,12 +161,6 @@ function sparkline(values: readonly number[]): string {
       ? BARS[0]
       : BARS[Math.min(BARS.length - 1, Math.floor(value / highest * BARS.length))]
   ).join("");
-}
-
-/** Returns the nearest-rank quantile for `share` between 0 and 1. */
-function quantile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * share) - 1)] ?? NaN;
 }
 
 interface ScreenOptions {

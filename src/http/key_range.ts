@@ -6,7 +6,7 @@ import type { PartitionId } from "../base/ids.ts";
 import { KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { hashTag } from "../base/slot.ts";
 import type { Key } from "../store/types.ts";
-import { decodeBase64Url } from "./base64url.ts";
+import { decodeBase64Url } from "../base/base64url.ts";
 import { RequestError } from "./problem.ts";
 import type { KeyLayout } from "./read_sources.ts";
 

@@ -4,7 +4,7 @@
 import { isUtf8, latin1FromBytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
-import { decodeBase64Url } from "./base64url.ts";
+import { decodeBase64Url } from "../base/base64url.ts";
 import { RequestError } from "./problem.ts";
 
 /** Characters that need no decoding in a path segment (RFC 3986 §3.3). */

@@ -4,7 +4,13 @@
 import { invalidHeader, RequestError } from "./problem.ts";
 
 /** Headers that ask the server to treat the request as having another method. */
-const METHOD_OVERRIDES = ["x-http-method-override", "x-http-method", "x-method-override"];
+const METHOD_OVERRIDES = ["x-http-method-override", "x-http-method", "x-method-override"] as const;
+/** The headers for which a write is rejected. */
+export const UNSUPPORTED_HEADERS = [
+  ...METHOD_OVERRIDES,
+  "content-range",
+  "if-unmodified-since",
+] as const;
 const CONDITIONS = ["if-match", "if-none-match"];
 
 /**

@@ -2,6 +2,7 @@
 // It starts a single node on free ports, and prints the node's URL once it serves requests.
 
 import { startNode } from "../main.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const HOST = "127.0.0.1";
 const POLL_INTERVAL_MS = 10;
@@ -49,7 +50,7 @@ await startNode([
   const port = Number(http.split(":")[1]);
   using client = Deno.createHttpClient({ proxy: { transport: "tcp", hostname: HOST, port } });
   while (!await isServing(http, client).catch(() => false)) {
-    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 console.log(`http://${http}`);

@@ -1,7 +1,7 @@
 // Tests of an edge proxy's copy: loading, following, expiry, durability and overflow.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { encodeBase64Url as toKey64 } from "../../src/http/base64url.ts";
+import { encodeBase64Url as toKey64 } from "../../src/base/base64url.ts";
 import { problem } from "../../src/http/problem.ts";
 import { JSON_TYPE, type Shop, shopTest, sleep } from "./shop.ts";
 

@@ -13,7 +13,7 @@ import {
   decodeRecords,
 } from "../../src/backup/mod.ts";
 import { PARTITION_COPIES_MAX, RESPONSE_YIELDS_MS } from "../../src/base/limits.ts";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { BackupRoutes } from "../../src/http/backup/backup_routes.ts";
 import { stateHash, type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";

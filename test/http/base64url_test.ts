@@ -1,6 +1,6 @@
 // Tests that base64url has one spelling for each byte string.
 
-import { decodeBase64Url, encodeBase64Url } from "../../src/http/base64url.ts";
+import { decodeBase64Url, encodeBase64Url } from "../../src/base/base64url.ts";
 import { assertRows } from "./unit_fixtures.ts";
 
 const PAIRS = [["", ""], ["f", "Zg"], ["fo", "Zm8"], ["foo", "Zm9v"], ["\xfb\xff", "-_8"]];

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { CURSOR_LENGTH_MAX } from "../../src/base/limits.ts";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import {
   CursorWriter,
   readCursor,

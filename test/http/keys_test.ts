@@ -1,7 +1,7 @@
 // Tests of parsing keys and query parameters from URLs.
 
 import { assertEquals } from "@std/assert";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { Api, assertProblem } from "./harness.ts";
 
 /** Pairs of a raw path segment and the key that it decodes to, with one character per byte. */

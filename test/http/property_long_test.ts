@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import * as fc from "fast-check";
 import { latin1FromBytes, utf8TextOrUndefined } from "../../src/base/bytes.ts";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { Api } from "./harness.ts";
 import { testSeed } from "../support/seed.ts";
 

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { readWatchCursor } from "../../src/http/cursor_codec.ts";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { largeTest } from "../support/scale.ts";
 import { Api, assertProblem, rawRequest, type TestResponse } from "./harness.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";

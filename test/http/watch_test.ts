@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
-import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { readWatchCursor, watchCursor } from "../../src/http/cursor_codec.ts";
 import { WatchRoute } from "../../src/http/watch/watch_route.ts";
 import { PROGRESS_INTERVAL_MS } from "../../src/http/watch/watch_session.ts";

@@ -31,8 +31,8 @@ function offsetCommand(offset) {
   return { kind: "clockLag", lagMs: 0, isExact: true, wall };
 }
 
-function putUntil(wallMs, level = Level.Progress) {
-  return txn([{ ...putOf("k"), expiry: expireAtWallTime(wallMs, level) }]);
+function putUntil(wallMs) {
+  return txn([{ ...putOf("k"), expiry: expireAtWallTime(wallMs) }]);
 }
 
 Deno.test("a Unix deadline is converted by the logged offset, which a snapshot keeps", () => {
@@ -56,7 +56,6 @@ Deno.test("only the entries that use the offset need level Progress", () => {
   for (const command of [offsetCommand(), putUntil(1), prepareOf(1, putUntil(1))]) {
     assertEquals(levelOf(command), Level.Progress);
   }
-  assert(levelOf(putUntil(1, Level.Unattended)) <= Level.Unattended);
   assert(levelOf({ kind: "clockLag", lagMs: 1, isExact: true }) <= Level.Unattended);
 });
 

@@ -14,11 +14,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** Returns the `q` quantile of the values, for `q` between 0 and 1. */
-export function quantile(values: readonly number[], q: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(q * sorted.length))] ?? NaN;
-}
+export { quantile } from "../../../src/base/quantile.ts";
 
 /**
  * Returns the median of the per-round ratios. Pairing by round cancels out changes in machine load.

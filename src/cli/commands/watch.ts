@@ -9,6 +9,7 @@ import { errorMessage, type EXIT, Exit, usage } from "../exit.ts";
 import { entryDocument, keyText, preferText, valueText } from "../format.ts";
 import { consistencyOption, parseCount } from "../options.ts";
 import { NotRun, ProcessTree } from "../process_tree.ts";
+import { encodeBase64Url } from "../../base/base64url.ts";
 
 const VARIABLE_PREFIX = "PONTOON_WATCH_";
 /** Largest value in a variable. Linux limits a variable to 128 KiB, and base64 adds a third. */
@@ -116,7 +117,7 @@ function toVariable(name: string, data: unknown): Record<string, string> {
   const text = preferText(data);
   return typeof text === "string" && !text.includes("\0")
     ? { [VARIABLE_PREFIX + name]: text }
-    : { [`${VARIABLE_PREFIX}${name}64`]: Buffer.from(data).toString("base64url") };
+    : { [`${VARIABLE_PREFIX}${name}64`]: encodeBase64Url(Buffer.from(data)) };
 }
 
 /** Saves a put's value in a file that only this user can read. Warns of each variable it lacks. */

@@ -1,20 +1,21 @@
 // Formats the keys in a listing so that each can be pasted into a shell as the argument of
 // `kv history`, and reads such an argument back.
 
-import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
+import { latin1FromBytes } from "../../base/bytes.ts";
 import type { Context } from "../context.ts";
-import { base64Url, decodeBase64 } from "../format.ts";
+import { decodeBase64 } from "../format.ts";
 import { encodeKeyWords, quoteWord } from "../shell_command.ts";
 import { Scan } from "./scan.ts";
 import { Selection } from "./selection.ts";
 import type { Source } from "./source.ts";
+import { encodeBase64Url } from "../../base/base64url.ts";
 
 const ENCODED_KEY = /^64:([\w-]+)$/;
 
 /** Quotes a key. It is `64:` and base64url if it is not printable, or would be taken for a flag. */
 export function formatPasteableKey(key: string): string {
   const { words: [word], key64 } = encodeKeyWords([key]);
-  return key64 || word.startsWith("-") ? `64:${base64Url(bytesFromLatin1(key))}` : quoteWord(word);
+  return key64 || word.startsWith("-") ? `64:${encodeBase64Url(key)}` : quoteWord(word);
 }
 
 /** Decodes an argument such as `64:AGE`, unless the backups hold that very text. */

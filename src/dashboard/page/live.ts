@@ -7,6 +7,7 @@ import { ApiError, errorText } from "./client.ts";
 import { sharedEvents } from "./cross_tab_stream.ts";
 import { LoadRates } from "./load_rates.ts";
 import { MetricsHistory } from "./metrics_history.ts";
+import { pause } from "./pacing.ts";
 
 /** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";
@@ -59,7 +60,7 @@ export class Live {
     while (!attempt.signal.aborted) {
       await this.#follow(attempt.signal);
       if (attempt.signal.aborted || this.connection === "refused") return;
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      await pause(RETRY_MS);
     }
   }
 

@@ -2,7 +2,7 @@
 // silent. The report travels with a poll, as always, so a node of any version takes it.
 
 import { EDGE_REPORT_HEADER, type EdgeReport, encodeEdgeReport } from "../../base/edge_report.ts";
-import { encodeBase64Url } from "../../http/base64url.ts";
+import { encodeBase64Url } from "../../base/base64url.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
 import type { UpstreamPool } from "./upstream_pool.ts";

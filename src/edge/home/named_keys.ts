@@ -2,7 +2,7 @@
 // alike. A wrong guess affects only how soon the prefix is polled.
 
 import { latin1FromBytes } from "../../base/bytes.ts";
-import { decodeBase64Url } from "../../http/base64url.ts";
+import { decodeBase64Url } from "../../base/base64url.ts";
 import type { Key } from "../../store/types.ts";
 
 /** A key or a prefix in a path, in a query, or in JSON that may be nested in a string. */

@@ -8,7 +8,7 @@ import { SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import type { AgeClock, Timestamp } from "../../client/cache/cache_state.ts";
 import { elementSlices, fieldSlices, fieldSource } from "../../client/encoding/json_slices.ts";
 import { EventParser } from "../../client/watches/sse.ts";
-import { decodeBase64Url, encodeBase64Url } from "../../http/base64url.ts";
+import { decodeBase64Url, encodeBase64Url } from "../../base/base64url.ts";
 import { clusterIdSuffix, stripClusterIdSuffix } from "../../http/cluster_id_suffix.ts";
 import { watchCursor } from "../../http/cursor_codec.ts";
 import { positionsAt } from "../../http/scan/scan_request.ts";

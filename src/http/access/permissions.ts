@@ -4,7 +4,7 @@
 import { allowsKey, allowsRange, type Principal, type Role } from "../../auth/mod.ts";
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
 import { coordinationPrefix } from "../../base/lock_keys.ts";
-import { decodeBase64Url } from "../base64url.ts";
+import { decodeBase64Url } from "../../base/base64url.ts";
 import { parseDatabaseTag } from "../../kv_connect/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../request_key.ts";
 import { bytesParameter } from "../key_range.ts";

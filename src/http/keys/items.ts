@@ -7,7 +7,7 @@ import { ITEMS_PAGE_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import type { ItemsResponse } from "../../node/service.ts";
 import { editsFromJson, hasKeyedItems, type ItemsPosition } from "../../store/mod.ts";
 import type { Condition, ItemsQuery, RecordView, TxnCommand } from "../../store/types.ts";
-import { decodeBase64Url, encodeBase64Url } from "../base64url.ts";
+import { decodeBase64Url, encodeBase64Url } from "../../base/base64url.ts";
 import { RequestError } from "../problem.ts";
 import { parseInteger } from "../scalar_parameters.ts";
 import { parseSnapshotParameter } from "../scan/scan_request.ts";

@@ -7,6 +7,7 @@ import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
 import { type FetchScope, ValueReadError, type ValueStore } from "../../values/mod.ts";
 import type { Failure } from "../api/api_types.ts";
 import { failure, NOT_LEADER } from "../api/errors.ts";
+import { encodeBase64Url } from "../../base/base64url.ts";
 
 /** The node's value files, as requests use them. */
 export type ValueReader = Pick<ValueStore, "read" | "createScope">;
@@ -50,7 +51,7 @@ function describeDamage({ message, value, isLost }: ValueReadError): Failure {
   const bytes = bytesFromLatin1(value!.key);
   const text = utf8TextOrUndefined(bytes);
   const name = text === undefined
-    ? `base64url ${bytes.toBase64({ alphabet: "base64url", omitPadding: true })}`
+    ? `base64url ${encodeBase64Url(bytes)}`
     : JSON.stringify(text).replace(
       /[^ -~]/g,
       (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,

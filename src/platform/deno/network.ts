@@ -3,6 +3,7 @@
 import type { Address, Connection, Listener, Network } from "../ports.ts";
 import type { ConnectionLimit } from "./reserved_fds.ts";
 import { Resolver } from "./resolver.ts";
+import { sleep } from "./wait.ts";
 
 /**
  * Parses `host:port` and strips the brackets of an IPv6 host. Returns undefined if it is malformed.
@@ -99,7 +100,7 @@ export class DenoNetwork implements Network {
         } catch (cause) {
           if (cause instanceof Deno.errors.BadResource) return; // The listener was closed.
           if (cause instanceof Deno.errors.Interrupted) return;
-          await new Promise((resolve) => setTimeout(resolve, 50)); // Out of file descriptors.
+          await sleep(50); // Out of file descriptors.
           continue;
         }
         if (this.#limit?.admits() === false) {

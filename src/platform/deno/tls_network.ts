@@ -9,6 +9,7 @@ import { formatAddress, parseAddressOrThrow } from "./network.ts";
 import type { ConnectionLimit } from "./reserved_fds.ts";
 import { Resolver } from "./resolver.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
+import { sleep } from "./wait.ts";
 
 /** Number of unread bytes above which the socket is paused for backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
@@ -130,7 +131,7 @@ export class TlsNetwork implements Network {
           server = await this.#serve(hostname, bound, onConnection);
           break;
         } catch {
-          await new Promise((resolve) => setTimeout(resolve, REBIND_INTERVAL_MS));
+          await sleep(REBIND_INTERVAL_MS);
           if (closed) return;
         }
       }

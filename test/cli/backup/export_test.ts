@@ -64,7 +64,7 @@ function valuesIn(file: string): { values: Set<string>; end: Record<string, unkn
   return { values: new Set(lines.map(({ value }) => value)), end };
 }
 
-largeTest("an export is a consistent snapshot despite concurrent writes", async () => {
+Deno.test("an export is a consistent snapshot despite concurrent writes", async () => {
   using folder = new Folder();
   await using cluster = await filled();
   const file = folder.file("all.ndjson");

@@ -159,7 +159,7 @@ async function executeLong(execute, overrides = {}) {
     { release: spy() },
     overrides,
   );
-  const result = await executeInSlices({ execute }, txn, readSet, () => LIMITS);
+  const result = await executeInSlices({ execute }, txn, readSet, { homeOf: () => 1 });
   assertEquals(txn.release.calls.length, 1);
   return { result, restCount: slices.rest.calls.length };
 }

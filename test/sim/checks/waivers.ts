@@ -14,7 +14,6 @@ export const WAIVERS = {
     "A partition has fewer voters than the replication factor while too few nodes or hosts are alive.",
   "a deadline after all clocks have jumped":
     "deadlines and delayed messages are early by up to the size of the jump.",
-  "a late deadline beside faulty disks": "it expires late while the leader cannot commit",
   "a late deadline beside a wrong clock": "late by at most the error of the wrong clock",
   "expiry beside two wrong clocks": "One wrong clock does not make a key [expire](#clocks) early",
   "a reader whose history has been dropped":

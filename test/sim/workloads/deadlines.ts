@@ -6,7 +6,6 @@ import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
 import { replicasOf } from "../world/cluster_state.ts";
 import type { SimNode } from "../world/sim_node.ts";
-import { isHealthy } from "../checks/ground_truth.ts";
 import { LEASE_EXTENSION_MS_MAX } from "../checks/leases.ts";
 import { countWaiver } from "../checks/tally.ts";
 import {
@@ -130,17 +129,6 @@ export class DeadlineWorkload implements BurstWorkload {
     }
     const sentMs = Date.now();
     const isOverdue = await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
-    // A key expires through a log entry, which a majority of the disks must store. Full disks alone
-    // must not prevent that, but a full follower cannot always catch up to replace a failed voter.
-    const voters = checks.truth.listVoterSets(partition).flat().map(({ node }) => node);
-    const isWhole = voters.every(isHealthy);
-    const hasGoodDisk = (one: SimNode) => !one.hasDiskFault && (isWhole || !one.isShortOfSpace);
-    // A voter that has yet to rejoin cannot make up for a faulty disk.
-    const canStore = (one: SimNode) =>
-      hasGoodDisk(one) && one.process?.running?.node.api.ready().ready === true;
-    if (isOverdue && !voters.every(hasGoodDisk) && !checks.truth.hasMajority(partition, canStore)) {
-      return countWaiver("a late deadline beside faulty disks");
-    }
     check("late", isOverdue);
   }
 

@@ -162,7 +162,7 @@ export class Stage implements BurstHost {
   }
 
   #findFeatureLevel(): number {
-    const maps = this.nodes.flatMap(({ process }) => process?.running?.topology.map ?? []);
+    const maps = this.nodes.flatMap(({ process }) => process?.running?.node.topology.map ?? []);
     const levels = [...listStores(this.nodes), ...maps].map(({ level }) => level);
     // A replica that has just started briefly has a lower level.
     if (levels.length > 0) this.#featureLevel = Math.max(this.#featureLevel, Math.min(...levels));

@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { latin1FromBytes } from "../../../../src/base/bytes.ts";
 import { JSON_WHOLE_BYTES_MAX } from "../../../../src/base/limits.ts";
 import type { TxnDocument, TxnOperation } from "../../../../src/client/txn.ts";
-import { encodeBase64Url } from "../../../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../../../src/base/base64url.ts";
 import type { Entry, Outcome } from "./history.ts";
 import { type HttpRequest, type HttpResponse, type HttpUser, JSON_BODY } from "./http_user.ts";
 import type { KeyGroup } from "./key_group.ts";

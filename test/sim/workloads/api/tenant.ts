@@ -4,7 +4,7 @@
 
 import { assert } from "@std/assert";
 import { GuardError, type Kv, PontoonError, type Transaction } from "../../../../src/client/mod.ts";
-import { decodeBase64Url, encodeBase64Url } from "../../../../src/http/base64url.ts";
+import { decodeBase64Url, encodeBase64Url } from "../../../../src/base/base64url.ts";
 import { connectSdk, type Environment } from "./environment.ts";
 import { HttpUser, JSON_BODY } from "./http_user.ts";
 import { KeyGroup } from "./key_group.ts";

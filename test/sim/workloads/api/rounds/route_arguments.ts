@@ -2,7 +2,7 @@
 // give the structure and the enumerations, and other values come from small pools by field name.
 // `coverage_test.ts` fails if a field has no pool.
 
-import { encodeBase64Url } from "../../../../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../../../../src/base/base64url.ts";
 import { ROUTES } from "../../../../../src/http/routes.ts";
 import type { SeededRandom } from "../../../world/random.ts";
 import { type HttpRequest, JSON_BODY } from "../http_user.ts";

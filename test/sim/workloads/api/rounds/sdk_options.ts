@@ -328,7 +328,7 @@ const useQueue: Step = async (scene) => {
   const delayMs = sending.delayMs ?? sending.delay ?? 0;
   if (delayMs > 0) await scene.round.env.sleep(delayMs + 100);
   for (let attempt = 1; attempt <= options.maxAttempts; attempt++) {
-    const message = (await queue.tryReceive(scene.draw("call")))!;
+    const message = (await queue.tryReceive(scene.draw("receive")))!;
     // A wrong clock, or an election, can hold the partition's time back.
     if (message === undefined && delayMs > 0 && attempt === 1) {
       const { hasClockFaults, hasDrift, mayExpireLate, waives } = scene.round.env;

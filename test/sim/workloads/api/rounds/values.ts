@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { latin1FromBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
 import type { Key } from "../../../../../src/client/encoding/key.ts";
 import type { Entry } from "../../../../../src/client/types.ts";
-import { encodeBase64Url } from "../../../../../src/http/base64url.ts";
+import { encodeBase64Url } from "../../../../../src/base/base64url.ts";
 import { SMALL_VALUES } from "../../../limits/ranges.ts";
 import type { SeededRandom } from "../../../world/random.ts";
 import { limit } from "../../../reach/recorder.ts";

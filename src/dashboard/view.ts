@@ -20,7 +20,7 @@ export interface OperationStatsRow {
   readonly count: number;
   readonly sumSeconds: number;
   readonly counts: readonly number[];
-  /** How the requests ended. Omitted for syncs and applies, and by older versions. */
+  /** How the requests ended. Omitted for syncs and applies. */
   readonly responses?: ResponseCounts;
 }
 
@@ -74,7 +74,7 @@ export interface MemberRow {
   readonly memoryFill?: number;
   /** Whether it rejects writes that store values because its memory is full. */
   readonly memoryFull?: boolean;
-  /** Where its memory goes. Nodes of older versions do not say. */
+  /** Where its memory goes. Omitted without a report. */
   readonly memoryUse?: MemoryUse;
   /** Number of cache entries that the node's replicas have evicted. */
   readonly evictedKeys?: number;
@@ -109,7 +109,7 @@ export interface ReplicaCell {
   readonly unapplied?: number;
   /** Fault description: `corrupt: …` or `awaiting-snapshot`. */
   readonly trouble?: string;
-  /** Operations that its node has executed. Omitted without a report, and by older versions. */
+  /** Operations that its node has executed. Omitted without a report. */
   readonly load?: LoadCounts;
 }
 

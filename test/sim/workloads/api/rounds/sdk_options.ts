@@ -301,11 +301,11 @@ const readItems: Step = async (scene) => {
   };
   const { revision } = await add(items, 0);
   const { after: resumes, ...options } = scene.draw("items");
-  const pinning = ["snapshot", "moment"].find((name) => name in options);
-  if (pinning !== undefined) {
+  const isPinned = "snapshot" in options;
+  if (isPinned) {
     const keys = kv.list({ prefix: key }, { snapshot: true, keysOnly: true });
     await Array.fromAsync(keys);
-    options[pinning] = keys.snapshot;
+    options.snapshot = keys.snapshot;
     await add(["late"], revision);
   }
   try {
@@ -315,7 +315,7 @@ const readItems: Step = async (scene) => {
     assertEquals(pages.flatMap(parse), items.slice(resumes ? 1 : 0));
   } catch (error) {
     // The list has released its snapshot, so a node may have evicted it.
-    if (pinning === undefined || (error as PontoonError).code !== "history-gone") throw error;
+    if (!isPinned || (error as PontoonError).code !== "history-gone") throw error;
   }
 };
 
@@ -340,6 +340,9 @@ const useQueue: Step = async (scene) => {
   assertEquals(await queue.tryReceive(), undefined);
   assertEquals([await queue.deadLetters(), await queue.size()], [[{ id, value: 7 }], 0]);
 };
+
+const findNoLeader: Step = async (scene) =>
+  assertEquals(await scene.kv.leader(scene.newName(), scene.draw("call")), undefined);
 
 const limitRate: Step = async (scene) => {
   const [name, options] = [scene.newName(), scene.draw("rateLimit", "limit", "windowMs")];
@@ -383,7 +386,7 @@ async function play(scene: Scene): Promise<void> {
     await scene.verify();
     await random.pick(READS)(scene);
   }
-  await random.pick([readItems, useQueue, limitRate, replay])(scene);
+  await random.pick([readItems, useQueue, findNoLeader, limitRate, replay])(scene);
 }
 
 export async function checkSdkOptions(round: Round): Promise<void> {

@@ -108,9 +108,7 @@ export class EventLog {
     if (carriers.length === 0) return attached;
     const events = this.#distinct === undefined
       ? this.#events
-      : [...new Set(carriers.map(keyOf))].flatMap((key) =>
-        Array.from(this.#distinct!.get(key) ?? [], (name) => ({ key, name }))
-      );
+      : this.#listDistinct(carriers.map((at) => operations[at] as KeyOperation));
     if (carriers.length === 1) {
       this.#deal(attached, carriers, events);
       return attached;
@@ -124,6 +122,17 @@ export class EventLog {
     });
     for (const [home, own] of groups) this.#deal(attached, own, shares.get(home) ?? []);
     return attached;
+  }
+
+  /**
+   * Lists the distinct events of the keys that the operations change. A key's events stand where its
+   * last operation does. Otherwise that operation would carry the keys of all events in between.
+   */
+  #listDistinct(operations: readonly KeyOperation[]): KeyEvent[] {
+    const keys = operations.flatMap((one) => one.kind === "move" ? [one.from, one.key] : [one.key]);
+    return [...new Set(keys.reverse())].reverse().flatMap((key) =>
+      Array.from(this.#distinct!.get(key) ?? [], (name) => ({ key, name }))
+    );
   }
 
   /** Returns whether the operation will change a key that subscribers can follow. */

@@ -37,7 +37,7 @@ class Migration {
 
   /** Runs the command once. The result counts as disturbed if the operator has had to react. */
   async #attempt(finish: boolean, until?: () => Promise<void>): Promise<Result> {
-    const { shell, target, random, limits, machine } = this.#scene;
+    const { shell, target, random, limits } = this.#scene;
     const stop = until && { after: /^Following/, until };
     const args = [...this.#args, ...finish ? ["--finish"] : []];
     const result = await shell.run(args, { stop, steps: finish ? 150 : 400 });
@@ -49,9 +49,6 @@ class Migration {
     if (this.#foreign.size > 0 && FOREIGN_WRITE.test(err) || mayDiffer && SHORT_HISTORY.test(err)) {
       this.#forces = true;
       this.#foreign.clear();
-    } else if (/is from an earlier version, and most keys/.test(err)) {
-      machine.write(STATE, undefined);
-      await this.#replaceTarget();
     } else return result;
     return { ...result, isDisturbed: true };
   }
@@ -105,13 +102,9 @@ class Migration {
       await shell.expectRefusal([...this.#args, "--finish"], /is now cluster/);
       await this.follow(() => sleep(100));
     } else if (choice < 0.55 && this.#foreign.size === 0) {
-      machine.write(
-        STATE,
-        utf8Bytes(JSON.stringify({ from: source.urls, to: target.urls, cursor })),
-      );
-      // The comparison with the source may not notice a write to any other key.
-      if (random.chance(0.3)) await this.intrude(true);
-      await this.follow(() => sleep(100));
+      const old = { from: source.urls, to: target.urls, cursor };
+      machine.write("old.state", utf8Bytes(JSON.stringify(old)));
+      await shell.expectRefusal([...this.#args, "--state", "old.state"], /not a checkpoint/);
     }
   }
 

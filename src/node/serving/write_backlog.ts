@@ -9,7 +9,7 @@
 import { BytesWriter } from "../../base/codec.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { EntryType } from "../../raft/mod.ts";
+import { EntryType, Role } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { fingerprintString, readWriteIdempotency } from "../../store/entries/envelope.ts";
 import { envelopesIn, listEnvelopesOfEntry } from "../../store/entries/batched_entry.ts";
@@ -85,7 +85,9 @@ export class WriteBacklog {
 
   /** Indexes the entries that have waited, and responds to retries. Call on a leader's ticks. */
   tick(): void {
-    const { clock, replica: { appliedIndex, core: { lastIndex } } } = this.#deps;
+    const { clock, replica: { appliedIndex, core: { lastIndex, role } } } = this.#deps;
+    // The replica reports a lost lead only in its next turn, and the log may be shorter already.
+    if (role !== Role.Leader) return;
     const nowMs = clock.monotonicMs();
     const marks = this.#marks;
     while (marks.length > 0 && marks[0].index <= appliedIndex) marks.shift();

@@ -24,21 +24,27 @@ function watchStates(indexes) {
   return { hashes, [Symbol.dispose]: () => void (StoreMachine.prototype.apply = apply) };
 }
 
+/** Runs `body` on a cluster that has the disks of a fixture, and is not started yet. */
+function withDisks(name, raiseLevelAfterMs, body) {
+  const files = new Map(unpackFiles(Deno.readFileSync(new URL(name, FOLDER))));
+  const manifest = JSON.parse(new TextDecoder().decode(files.get("manifest.json")));
+  const { nodes, partitions, zones, nowMs } = manifest;
+  // The simulator's invariants need the history before these disks, so the tests have their own checks.
+  return withCluster({ nodes, partitions, zones, raiseLevelAfterMs }, async (cluster) => {
+    await cluster.run(nowMs);
+    for (const node of cluster.nodes) {
+      const own = files.entries().filter(([path]) => path.startsWith(`${node.name}/`));
+      node.addFiles(own.map(([path, bytes]) => [path.slice(node.name.length + 1), bytes]));
+    }
+    await body(cluster, manifest);
+  });
+}
+
 for (const { name } of Deno.readDirSync(FOLDER)) {
   Deno.test(`the cluster ${name} replays its logs as they were applied, and takes writes`, () => {
-    const files = new Map(unpackFiles(Deno.readFileSync(new URL(name, FOLDER))));
-    const { nodes, partitions, zones, nowMs, genesis, firstVoters, states } = JSON.parse(
-      new TextDecoder().decode(files.get("manifest.json")),
-    );
-    const options = { nodes, partitions, zones, raiseLevelAfterMs: HOUR_MS };
-    // The simulator's invariants need the history before these disks, so this test has its own checks.
-    return withCluster(options, async (cluster) => {
+    return withDisks(name, HOUR_MS, async (cluster, manifest) => {
+      const { partitions, zones, genesis, firstVoters, states } = manifest;
       using seen = watchStates(states.map(({ appliedIndex }) => appliedIndex));
-      await cluster.run(nowMs);
-      for (const node of cluster.nodes) {
-        const own = files.entries().filter(([path]) => path.startsWith(`${node.name}/`));
-        node.addFiles(own.map(([path, bytes]) => [path.slice(node.name.length + 1), bytes]));
-      }
       cluster.start();
       const listStores = () => cluster.replicas().flatMap(({ data }) => data?.store ?? []);
       await cluster.until(
@@ -69,4 +75,28 @@ for (const { name } of Deno.readDirSync(FOLDER)) {
       }
     });
   });
+}
+
+// The first fixture has a key that expires at once, and the others have open prepares.
+for (const name of ["level_1.zst", "level_9.zst", "level_29.zst"]) {
+  Deno.test(`the cluster ${name} can be scanned and backed up before it is raised`, () =>
+    withDisks(name, Infinity, async (cluster, { level }) => {
+      cluster.start();
+      await cluster.run(5000);
+      const request = async (path, init?) =>
+        (await cluster.fetch(cluster.nodes[0], path, init)).status;
+      assertEquals(await request("/keys?limit=1000"), 200);
+      const { api, process } = cluster.nodes[0];
+      const options = { forward: "forward", timeoutMs: 2000 };
+      const steps = Promise.withResolvers();
+      process.incarnation.run(async () => {
+        const frozen = await Promise.all([1, 2, 3].map((one) => api.freezePartition(one, options)));
+        steps.resolve([...frozen, await api.takeConsistentCut(options)]);
+      });
+      const responses = await cluster.scheduler.settle(steps.promise, 10_000);
+      assertEquals(responses.filter(({ ok }) => !ok), []);
+      assertEquals(await request("/key/new", { method: "PUT", body: "1" }), 503);
+      const levels = cluster.replicas().flatMap(({ data }) => data?.store.level ?? []);
+      assertEquals(new Set(levels), new Set([level]));
+    }));
 }

@@ -18,7 +18,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     recipe: "deno test -A --no-check test/node/serving/data_partition_test.ts",
     file: "src/node/serving/proposer.ts",
     target:
-      "    this.raise();\n    // No other entry precedes the one that raises the level (invariant: serving-floor).\n    if (this.#logLevel < SERVING_FLOOR) return false;\n",
+      "    this.raise();\n    // No write precedes the entry that raises the level (invariant: serving-floor).\n    if (this.#logLevel < SERVING_FLOOR && !(envelope && unblocksReads(envelope))) return false;\n",
     replacement: "",
   },
   {

@@ -98,6 +98,37 @@ for (const nodes of ["new", "mixed"]) {
   });
 }
 
+shopTest("a catch-up that passes through an old node does not look fresher than its end", {
+  ...NARROW,
+  partitions: 1,
+}, async (shop) => {
+  await shop.put("prices/tea", "old");
+  await shop.open();
+  shop.edge.crash();
+  for (let i = 0; i < 30; i++) await shop.put(`prices/${i}`, DOCUMENT);
+  // After the first page, the line fails. The next page comes from an old node, and the rest do not.
+  let [isDown, pageCount] = [true, 0];
+  shop.edge.intercept = (_, { headers }) => {
+    const accept = headers.get("accept") ?? "";
+    if (!/;latest=(?!now)/.test(accept)) return;
+    if (isDown) return (pageCount = 1, new Response("Bad Gateway", { status: 502 }));
+    if (++pageCount === 2) headers.set("accept", accept.replace(/;latest=[^;]*/, ""));
+  };
+  await shop.restart();
+  await shop.until("the line fails", 10_000, () => pageCount === 1);
+  await shop.put("prices/tea", "new");
+  await sleep(60_000);
+  isDown = false;
+  // The poll after the catch-up fails, so that the copy stays at that end.
+  shop.edge.gateway = (send, { url, headers }) =>
+    url.pathname === "/watch" && !/;latest=(?!now)/.test(headers.get("accept")!) && pageCount > 2
+      ? Promise.reject(new Error("connection reset"))
+      : send();
+  await shop.until("the pages arrive", 30_000, async () => (await shop.health()).keys === 31);
+  assertEquals((await shop.stale("prices/tea")).json.value, "old");
+  assertEquals((await shop.stale("prices/tea", "&maxStaleness=30000")).json.value, "new");
+});
+
 shopTest("a first load finishes beside a hot key", { ...NARROW, partitions: 2 }, async (shop) => {
   await shop.fill("prices/item/", 100, "x".repeat(8000));
   await using _ = heat(shop);

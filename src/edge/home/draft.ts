@@ -123,7 +123,9 @@ export class Draft {
     // A node of 0.10.0 ignores the ends. It drops nothing, so reading past them does no harm.
     const continuesRound = ends !== undefined && latest !== undefined;
     if (ends === undefined && this.#heldBytes >= HELD_BYTES_MAX) this.changes = undefined;
-    if (!continuesRound) [this.since, this.skipped] = [poll.since, []];
+    // The ends are as old as the round's first page, whichever node sends a later one.
+    if (ends === undefined) this.since = poll.since;
+    if (!continuesRound) this.skipped = [];
     const shiftsMs = correctDeadlines(contents, poll);
     if (shiftsMs.size > 0) this.changes &&= this.changes.map((one) => shiftDeadline(one, shiftsMs));
     this.#addChanges(poll);

@@ -1,6 +1,7 @@
 // Tests of an edge proxy whose prefix changes faster than its line carries the changes.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { parseExactPoll } from "../../src/http/watch/exact_poll.ts";
 import { type Shop, shopTest, sleep } from "./shop.ts";
 
 const NARROW = { bytesPerSecond: 125_000 };
@@ -127,6 +128,33 @@ shopTest("a catch-up that passes through an old node does not look fresher than 
   await shop.until("the pages arrive", 30_000, async () => (await shop.health()).keys === 31);
   assertEquals((await shop.stale("prices/tea")).json.value, "old");
   assertEquals((await shop.stale("prices/tea", "&maxStaleness=30000")).json.value, "new");
+});
+
+shopTest("a catch-up in 1,024 busy partitions fits the headers of HTTP/2", {}, async (shop) => {
+  // A stand-in for home, whose indexes differ so widely that a cursor takes half of the 16 KiB.
+  const partitions = Array.from({ length: 1024 }, (_, i) => i + 1);
+  const routing = partitions.map((partition, i) => ({ partition, slots: [[16 * i, 16 * i + 16]] }));
+  const listIndexes = (ids: readonly number[], addedCount: number) =>
+    Object.fromEntries(ids.map((id) => [id, id % 2 * 3e6 + addedCount]));
+  const asked = new Set<number>();
+  const poll = (accept: string, hasCursor: boolean) => {
+    const ends = parseExactPoll(accept)!.ends?.keys().toArray();
+    ends?.forEach((partition) => asked.add(partition));
+    if (!hasCursor) return { applied: listIndexes(partitions, 1) };
+    if (asked.size > 0) return { applied: listIndexes(ends ?? partitions, 2) };
+    return { partial: listIndexes(partitions, 1), ends: listIndexes(partitions, 2) };
+  };
+  shop.edge.intercept = ({ pathname, search }, { headers }) => {
+    const accept = headers.get("accept")!;
+    if (search.length + accept.length > 16 * 1024) return new Response(null, { status: 431 });
+    if (pathname === "/cluster") return Response.json({ clusterId: "home", routing });
+    if (pathname === "/keys") return Response.json({ keys: [], cursor: null, watchCursor: "" });
+    const end = { ...poll(accept, search.includes("after=")), waitedMs: 0, droppedBytes: 0 };
+    const events = `event: end\nid: .home\ndata: ${JSON.stringify(end)}\n\n`;
+    return new Response(events, { headers: { "content-type": "text/event-stream" } });
+  };
+  await shop.open(5000);
+  assertEquals(asked.size, partitions.length);
 });
 
 shopTest("a first load finishes beside a hot key", { ...NARROW, partitions: 2 }, async (shop) => {

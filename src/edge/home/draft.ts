@@ -25,6 +25,11 @@ import type { Page, Poll } from "./prefix_reader.ts";
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 /** Number of polls that may bring a collection's missing value before its size is checked. */
 const POLLS_PER_CHECK = 2;
+/**
+ * Number of partitions that a further page of a round reads. The ends of 1,024 partitions and the
+ * cursor could together exceed the 16 KiB of headers that a node takes over HTTP/2.
+ */
+const PAGE_ENDS_MAX = 256;
 
 export class Draft {
   readonly isLoad: boolean;
@@ -66,6 +71,11 @@ export class Draft {
       dataPartitions: () => home.routing.map(({ partition }) => partition),
       partitionOf: (key) => contents.partitionOf(key),
     }, prefix);
+  }
+
+  /** The ends that the next page of the open round asks for. */
+  get pageEnds(): ReadonlyMap<PartitionId, number> | undefined {
+    return this.ends && new Map(this.ends.entries().take(PAGE_ENDS_MAX));
   }
 
   /** Whether the contents should be published. */
@@ -137,7 +147,7 @@ export class Draft {
       }
       if (!partial.has(partition)) contents.confirmed.set(partition, this.since!);
     }
-    const asked = continuesRound ? [...ends.keys()] : this.#partitions;
+    const asked = continuesRound ? [...this.pageEnds!.keys()] : this.#partitions;
     this.skipped = [...new Set([...this.skipped, ...asked])].filter((one) => !reached.has(one));
     if (!continuesRound && this.skipped.length === 0) this.#offsetsAt = poll.receivedAt;
     const open = [...ends ?? latest?.ends ?? []]

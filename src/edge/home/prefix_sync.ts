@@ -169,7 +169,7 @@ export class PrefixSync {
 
   /** Adds a poll to the draft. Returns false if a reader has interrupted its wait. */
   async #poll(draft: Draft, pool: UpstreamPool, mayWait: boolean): Promise<boolean> {
-    const { contents: { home, applied, expiringCount }, changes, ends, isLoad } = draft;
+    const { contents: { home, applied, expiringCount }, changes, pageEnds: ends, isLoad } = draft;
     const request = {
       after: applied,
       ends,

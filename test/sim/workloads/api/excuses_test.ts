@@ -52,10 +52,8 @@ largeTest(
   () =>
     withExcuses(
       async ({ excuses, injector, listExcused, nodes }) => {
-        // The balancer spreads the leaders meanwhile.
-        await listExcused(10_000);
         const { api } = nodes[0];
-        const keys = [..."abcdefghijklmnop"];
+        const keys = [..."abcdefgh"].flatMap((key, i) => [key, `key${i}`]);
         const led = keys.filter((key) => api.leads(api.partitionOf(key)));
         const isExcused = (keys) =>
           excuses.explain(OVERLOADED, { node: nodes[1], keys }) !== undefined;

@@ -36,6 +36,11 @@ const CUT_OFF_MS = 4000;
 /** Delay of a link that a request must tolerate. */
 const TOLERATED_DELAY_MS = 20;
 
+function isRelayed({ process }: SimNode): boolean {
+  const links = process?.running?.node.transport.brokenLinks() ?? [];
+  return links.some(({ outbound }) => outbound === "relayed");
+}
+
 export interface OutageScene {
   readonly network: SimNetwork;
   readonly nodes: readonly SimNode[];
@@ -79,6 +84,8 @@ export class Outages {
   #topology: Topology | undefined;
   /** The failovers in progress, by fault. */
   readonly #failovers = new Map<unknown, Failover>();
+  /** Whether a link used a relay at the last sample. The relay's failure ends that at once. */
+  #isRelayed = false;
   /** Time at which the last failover ends. */
   #failoverUntilMs = -Infinity;
   /** Time until which a node may wait for a peer whose fault has closed no connection. */
@@ -231,8 +238,7 @@ export class Outages {
       const ends = nodes.filter(({ name }) => name === link.from || name === link.to);
       if (ends.length < 2) continue;
       if (!ends.every(isVoter)) ends.filter((node) => !isVoter(node)).forEach(affect);
-      // Traffic avoids a broken link, but not a slow one. Old versions have no relays.
-      else if (ends.some(({ config }) => config.protocol)) failOver(link, FAILOVER_MS);
+      // Traffic avoids a broken link, but not a slow one.
       else if (!link.isBroken) failOver(link, FAILOVER_MS, ends);
       else {
         // The core loses nothing but the node that such a link separates from it.
@@ -255,9 +261,11 @@ export class Outages {
     }
     if (injector.commits.isActive) failOver(injector.commits, FAILOVER_MS);
     if (injector.lastInstantFault) begin(injector.lastInstantFault, FAILOVER_MS);
-    const usesRelays = core.some((a) =>
-      core.some((b) => a !== b && broken.some((link) => joins(link, a, b)))
-    );
+    // A link stays with its relay for a while after the direct path has healed.
+    const wasRelayed = this.#isRelayed;
+    this.#isRelayed = core.some(isRelayed);
+    const usesRelays = wasRelayed || this.#isRelayed ||
+      core.some((a) => core.some((b) => a !== b && broken.some((link) => joins(link, a, b))));
     this.#sampleGroups(core, usesRelays);
     this.#ongoing = ongoing;
     this.#sampledMs = nowMs;

@@ -13,8 +13,10 @@ import { Scenes } from "./scenes.ts";
 import { Stage } from "./stage.ts";
 
 const SCENE_MS_MAX = 120_000;
-/** Time in which leaders settle after a change, and the links have measured their distance. */
+/** Time in which the links have measured their distance. */
 const REST_MS = 2500;
+/** Time in which the leaders are balanced. A transfer restarts a snapshot, and reroutes requests. */
+const BALANCE_MS = 10_000;
 /** Time in which gossip reports a crashed node as dead. */
 const GOSSIP_MS = 12_000;
 
@@ -23,6 +25,7 @@ export function runNarrowLink(schedule: SimSchedule, record: boolean): Promise<R
   const { nodes, options, scheduler } = stage;
   return stage.run(options.scenes.length, async () => {
     await boot(stage);
+    await scheduler.runFor(BALANCE_MS);
     const scenes = new Scenes(stage);
     for (const scene of options.scenes) {
       await scheduler.settle(sleep(REST_MS).then(() => scenes.play(scene)), SCENE_MS_MAX);

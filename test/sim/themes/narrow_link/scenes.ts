@@ -43,7 +43,7 @@ export class Scenes {
     const count = Math.max(1, Math.floor(this.#toBytes(1000 * scene.seconds) / scene.valueBytes));
     stage.note(`${count} values in ${JSON.stringify(scene)}`);
     alarms.length = 0;
-    const { unplannedElections } = invariants;
+    let { unplannedElections } = invariants;
     if (scene.kind === "join") {
       await this.#write(scene, count, IMPORTERS);
       await this.#transfer(scene, count, CONNECT_MS, () => member.start());
@@ -60,6 +60,8 @@ export class Scenes {
         await using _ = this.#probe(scene, stage.nodes[0], "PUT", HOME_MS_MAX);
         await Promise.all([this.#write(scene, count, IMPORTERS), sleep(OUTAGE_MS)]);
       }
+      // The site may have led the meta group, and a cut link is a dead link.
+      ({ unplannedElections } = invariants);
       await this.#transfer(scene, count, CONNECT_MS, () => stage.setCut(false));
       alarms.length = 0;
     } else {

@@ -174,7 +174,10 @@ testInFolder(
       Deno.writeTextFileSync(path, `${text}\n`);
       const { code, output, junit } = await chaos(out, ...resume);
       assertEquals(code, 2, output);
-      assertMatch(junit, new RegExp(`<error message="Cannot resume \\S+ \\S*${path} changed`));
+      assertMatch(
+        junit,
+        new RegExp(`<error message="Cannot resume \\S+ \\S*${path.split("/").at(-1)} changed`),
+      );
       Deno.writeTextFileSync(path, text);
     }
     const plan = `${out}/campaign-4/campaign.json`;

@@ -7,6 +7,8 @@ import type { Prober } from "./prober.ts";
 
 /** Age of the reports that a node may use. */
 const REPORT_AGE_MS_MAX = 3000;
+/** Time in which a leader sends entries again to a follower that has paused. */
+const FIRST_ENTRY_MS = 500;
 
 export class TruthCheck {
   readonly #truth: GroundTruth;
@@ -39,6 +41,11 @@ export class TruthCheck {
     this.sample();
     const told: number = status?.tolerates?.node.failures ?? -1;
     if (told < 0 || this.#toleratedMs[told] >= fromMs) return undefined;
+    // A voter that has just resumed looks stuck until its first entry arrives.
+    const { scheduler } = truth.cluster.network;
+    await new Promise<void>((resolve) => scheduler.schedule(FIRST_ENTRY_MS, resolve));
+    this.sample();
+    if (this.#toleratedMs[told] >= fromMs) return undefined;
     const weakest = truth.groups.find((id) =>
       measureMargin(truth.listVoterSets(id), this.#counts) < told
     );

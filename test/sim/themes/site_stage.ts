@@ -66,7 +66,9 @@ export class SiteStage {
       ...{ scheduler, trace, network, random, syncDelayMsMean: options.syncDelayMsMean },
       onEnd: ({ name }: SimNode, why: string) => this.fail("no node ends itself", name + why),
       onLog: (name: string, message: string, { event }: Record<string, unknown>) => {
-        if (ALARMS.test(`${event}`)) this.alarms.push(`${name}: ${message}`);
+        if (ALARMS.test(`${event}`) && message !== "member is alive") {
+          this.alarms.push(`${name}: ${message}`);
+        }
         if (event === "leader.links_too_narrow") this.resignations++;
       },
     };

@@ -152,15 +152,6 @@ Deno.test("reads that wait for a new leader miss a key that expired during the e
     assertEquals(new Set(seen), new Set(["/key/k 404 false", "/keys?prefix=k 200 false"]));
   }));
 
-Deno.test("a leader that cannot commit still serves a read of an overdue key", () =>
-  withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const { leader } = findRoles(cluster);
-    await put(cluster, leader, "k?ttl=0.2", "v");
-    for (const host of cluster.nodes) host.slowSyncs(5000, 5000);
-    await cluster.run(300);
-    assertEquals((await read(cluster, leader, "k", 500)).ok, true);
-  }));
-
 Deno.test("a read whose time is shorter than a commit fails rather than return an overdue key", () =>
   withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { leader } = findRoles(cluster);
@@ -177,13 +168,15 @@ Deno.test("a read whose time is shorter than a commit fails rather than return a
     assertEquals({ ok, outcome }, { ok: false, outcome: "none" });
   }));
 
-Deno.test("a leader that has been unable to commit also serves short reads of an overdue key", () =>
+Deno.test("a leader that cannot commit never returns an overdue key", () =>
   withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { leader } = findRoles(cluster);
     await put(cluster, leader, "k?ttl=0.2", "v");
     for (const host of cluster.nodes) host.slowSyncs(5000, 5000);
     await cluster.run(300);
-    await read(cluster, leader, "k", 20);
-    await cluster.run(300);
-    assertEquals((await read(cluster, leader, "k", 20)).ok, true);
+    for (const timeoutMs of [500, 20]) {
+      const { ok, outcome } = await read(cluster, leader, "k", timeoutMs);
+      assertEquals({ ok, outcome }, { ok: false, outcome: "none" });
+      await cluster.run(300);
+    }
   }));

@@ -329,7 +329,7 @@ Deno.test("watches mark an eviction, and the SDK's caches drop the key", () => {
     await writer.admin.setCache("c/", "allkeys-lru");
     await writer.set("c/old/a", "v");
     await using _all = await kv.cache({ prefix: "c/old/" });
-    await using _read = await lazy.cache({ prefix: "c/old/", keep: "read" });
+    await using _read = await lazy.cache({ prefix: "c/old/" }, { keep: "read" });
     const readBoth = () =>
       Promise.all(
         [kv, lazy].map(async (one) => (await one.get("c/old/a", { consistency: "stale" })).value),

@@ -52,7 +52,7 @@ export class Scenes {
       await playClientScene(stage, scene, count);
       // A client's download is not paced. While it fills the link's queue, a peer is truly silent,
       // so gossip is right to suspect it. The links and the leaders must still hold.
-      const lasting = alarms.filter((alarm) => !/member is (suspect|alive)$/.test(alarm));
+      const lasting = alarms.filter((alarm) => !alarm.endsWith("member is suspect"));
       alarms.splice(0, Infinity, ...lasting);
     } else if (scene.kind === "outage") {
       stage.setCut(true);

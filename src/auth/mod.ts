@@ -6,13 +6,16 @@ export {
   allowsChange,
   allowsKey,
   allowsRange,
+  allowsRead,
   covers,
   describeOtherKeys,
+  type KeyRights,
   LIBRARY_ROLES,
   missingRole,
   type Principal,
   type Role,
   ROLES,
+  widenForRead,
 } from "./principal.ts";
 export { type Need, REVOCATION_POLL_MS, Scope } from "./scope.ts";
 export { type NodeInfo, scopedService, untilRevoked } from "./scoped_service.ts";

@@ -19,17 +19,40 @@ export interface Principal {
    */
   readonly owner?: string | undefined;
   readonly roles: ReadonlySet<Role>;
-  /** The prefixes of the keys it may use, one character per byte; undefined means all keys. */
+  /**
+   * The prefixes of the keys that it may use with all of its roles, one character per byte;
+   * undefined means all keys.
+   */
   readonly prefixes: readonly string[] | undefined;
+  /**
+   * The prefixes of further keys, which it may only read. They count only where a caller asks for
+   * them, so a caller that forgets them denies a read and never allows a write.
+   */
+  readonly readPrefixes?: readonly string[] | undefined;
   /** The average request rate; undefined means no limit. */
   readonly requestsPerSecond: number | undefined;
   /** The number of concurrent requests; undefined means no limit. */
   readonly concurrency: number | undefined;
 }
 
+/** The members of a principal that say which keys it may use. */
+export type KeyRights = Pick<Principal, "prefixes" | "readPrefixes">;
+
 /** Reports whether the principal's prefixes include `key`, and so every key that starts with it. */
 export function allowsKey({ prefixes }: Pick<Principal, "prefixes">, key: Key): boolean {
   return prefixes === undefined || prefixes.some((prefix) => key.startsWith(prefix));
+}
+
+/** Reports whether the principal's prefixes or its read-only prefixes include `key`. */
+export function allowsRead(principal: KeyRights, key: Key): boolean {
+  return allowsKey(principal, key) ||
+    principal.readPrefixes?.some((prefix) => key.startsWith(prefix)) === true;
+}
+
+/** Returns the prefixes that count for a read. Without a principal, all keys count. */
+export function widenForRead(principal: KeyRights | undefined): Pick<Principal, "prefixes"> {
+  const { prefixes, readPrefixes } = principal ?? {};
+  return { prefixes: readPrefixes === undefined ? prefixes : prefixes?.concat(readPrefixes) };
 }
 
 /** The roles that change function libraries. Their code sees whatever its callers may read. */
@@ -114,24 +137,32 @@ export function missingRole(principal: Principal, needed: Iterable<Role>): Role 
 export function covers(current: Principal | undefined, earlier: Principal): boolean {
   if (current === earlier) return true;
   if (current === undefined || missingRole(current, earlier.roles) !== undefined) return false;
-  return (earlier.prefixes ?? [""]).every((prefix) => allowsChange(current, prefix));
+  return (earlier.prefixes ?? [""]).every((prefix) => allowsChange(current, prefix)) &&
+    (earlier.readPrefixes ?? []).every((prefix) => allowsRead(current, prefix));
 }
 
-/** Number of prefixes that an error names. */
+/** Number of prefixes of each kind that an error names. */
 const NAMED_PREFIXES_MAX = 10;
 
 /**
- * Words the keys that a principal's prefixes do not cover, for an error to that principal. The
- * prefixes of locks and queues, which follow those of the token file, are left out.
+ * Words the keys that a principal's prefixes do not cover, for an error to that principal.
  *
  * @param needsAllKeys whether the request names no keys, and is open only to unlimited tokens
  */
-export function describeOtherKeys({ prefixes = [] }: Principal, needsAllKeys = false): string {
+export function describeOtherKeys(
+  { prefixes = [], readPrefixes }: Principal,
+  needsAllKeys = false,
+): string {
+  const denied = needsAllKeys ? "this request, which needs access to all keys" : "these keys";
+  const readOnly = readPrefixes ? `, and it may only read ${quotePrefixes(readPrefixes)}` : "";
+  return `${denied}: its prefixes are ${quotePrefixes(prefixes)}${readOnly}`;
+}
+
+/** Lists prefixes without those of locks and queues, which follow those of the token file. */
+function quotePrefixes(prefixes: readonly string[]): string {
   const first = prefixes.slice(0, NAMED_PREFIXES_MAX + 1)
     .map((prefix) => utf8TextOrUndefined(bytesFromLatin1(prefix)) ?? prefix);
   const derived = new Set(first.flatMap(namedObjectPrefixes));
-  const named = first.filter((prefix) => !derived.has(prefix))
-    .map((prefix, i) => i < NAMED_PREFIXES_MAX ? JSON.stringify(prefix) : "…");
-  const denied = needsAllKeys ? "this request, which needs access to all keys" : "these keys";
-  return `${denied}: its prefixes are ${named.join(", ")}`;
+  return first.filter((prefix) => !derived.has(prefix))
+    .map((prefix, i) => i < NAMED_PREFIXES_MAX ? JSON.stringify(prefix) : "…").join(", ");
 }

@@ -10,6 +10,7 @@ import type { Command, DropOperation, Key, TxnCompare, TxnOperation } from "../s
 import {
   allowsKey,
   allowsRange,
+  allowsRead,
   covers,
   describeOtherKeys,
   LIBRARY_ROLES,
@@ -17,6 +18,7 @@ import {
   narrowForChange,
   type Principal,
   type Role,
+  widenForRead,
 } from "./principal.ts";
 
 /** The interval at which open streams and subscriptions are compared with the token file. */
@@ -28,6 +30,11 @@ export const REVOCATION_POLL_MS = 1_000;
  * commands decides whether the reply may reveal what was read.
  */
 export type Need = Role | "lookup";
+
+/** Reports whether the read-only prefixes count for an access. */
+function isRead(need: Need): boolean {
+  return need === "read" || need === "lookup";
+}
 
 /** The rights of one principal, valid for as long as its token keeps all of them. */
 export class Scope {
@@ -162,6 +169,9 @@ export class Scope {
         denial ??= this.#checkRole("write") ?? this.#checkKey("write", operation.key);
       }
     }
+    for (const { target, key } of compares) {
+      if (target === "lease" && !allowsKey(this.principal, key)) denial ??= this.#denyKeys();
+    }
     return denial;
   }
 
@@ -177,14 +187,15 @@ export class Scope {
   }
 
   #checkKey(need: Need, key: Key): Failure | undefined {
-    if (!allowsKey(this.principal, key)) return this.#denyKeys();
+    if (!(isRead(need) ? allowsRead : allowsKey)(this.principal, key)) return this.#denyKeys();
     return need === "write" && isLibraryKey(key)
       ? this.#checkLibraries(key, `${key}\0`)
       : undefined;
   }
 
   #checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
-    if (!allowsRange(this.principal, start, end)) return this.#denyKeys();
+    const rights = isRead(need) ? widenForRead(this.principal) : this.principal;
+    if (!allowsRange(rights, start, end)) return this.#denyKeys();
     // A deletion that starts elsewhere passes over the libraries (invariant: libraries-by-owner).
     return need === "write" && isLibraryKey(start) ? this.#checkLibraries(start, end) : undefined;
   }

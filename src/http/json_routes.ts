@@ -171,7 +171,6 @@ export function authorizeBody(
   const needs = requiredPermissions(document, keys);
   const missing = missingRole(principal, needs.roles);
   if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
-  const { prefixes } = principal;
-  const isWithin = prefixes === undefined || needs.isWithin(prefixes);
+  const isWithin = principal.prefixes === undefined || needs.isWithin(principal);
   return isWithin ? undefined : forbidden(principal, describeOtherKeys(principal));
 }

@@ -141,7 +141,10 @@ Deno.test("a move renames a value of any size and requires access to both keys",
     { then: [{ op: "move", key: "a/1", from: "b/1" }] },
     "operations",
   );
-  assertEquals([needs.isWithin(["a/"]), needs.isWithin(["a/", "b/"])], [false, true]);
+  assertEquals(
+    [needs.isWithin({ prefixes: ["a/"] }), needs.isWithin({ prefixes: ["a/", "b/"] })],
+    [false, true],
+  );
   assertEquals([...needs.roles].sort(), ["read", "write"]);
 });
 

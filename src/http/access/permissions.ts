@@ -1,7 +1,15 @@
 // Derives the roles and key ranges that a request needs from its path, query or JSON body. Keys are
 // parsed with the same functions as in the handlers, so the check and the handler see the same key.
 
-import { allowsKey, allowsRange, type Principal, type Role } from "../../auth/mod.ts";
+import {
+  allowsKey,
+  allowsRange,
+  allowsRead,
+  type KeyRights,
+  type Principal,
+  type Role,
+  widenForRead,
+} from "../../auth/mod.ts";
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
 import { coordinationPrefix } from "../../base/lock_keys.ts";
 import { decodeBase64Url } from "../../base/base64url.ts";
@@ -28,9 +36,9 @@ export const REQUIRED_ROLES: Readonly<Record<Route["role"], readonly Role[]>> = 
   document: [],
 };
 
-/** Reports whether the principal has `role` and may use `key`. */
+/** Reports whether the principal has `role` and may use it on `key`. */
 export function mayTouch(principal: Principal, role: Role, key: string): boolean {
-  return principal.roles.has(role) && allowsKey(principal, key);
+  return principal.roles.has(role) && (role === "read" ? allowsRead : allowsKey)(principal, key);
 }
 
 /**
@@ -85,8 +93,11 @@ function parseRequestKey(path: string, suffix: string, query: string): string {
 /** Permissions required by a JSON request body, such as a transaction or a batch. */
 export interface RequiredPermissions {
   readonly roles: ReadonlySet<Role>;
-  /** Reports whether every key and range in the body lies within `prefixes`. */
-  isWithin(prefixes: readonly string[]): boolean;
+  /**
+   * Reports whether `rights` allow every key and range in the body. A read-only prefix allows
+   * `get`, comparisons other than those of leases, and `reserve`, which skips its keys.
+   */
+  isWithin(rights: KeyRights): boolean;
 }
 
 /**
@@ -101,11 +112,12 @@ export function requiredPermissions(document: unknown, keys: KeySource): Require
     return {
       // The route table lists the other roles. Leaving a wait queue is a write.
       roles: new Set<Role>(leave === true ? ["write"] : []),
-      isWithin: (prefixes) => isNamed && allowsKey({ prefixes }, coordinationPrefix(keys, name)),
+      isWithin: (rights) => isNamed && allowsKey(rights, coordinationPrefix(keys, name)),
     };
   }
   const roles = new Set<Role>();
-  const ranges: ([string, string | undefined] | undefined)[] = [];
+  const read: (Range | undefined)[] = [];
+  const written: (Range | undefined)[] = [];
   const lists = typeof document === "object" && document !== null ? Object.entries(document) : [];
   for (const [name, list] of lists) {
     if (WITHOUT_KEYS.has(name)) continue;
@@ -115,18 +127,26 @@ export function requiredPermissions(document: unknown, keys: KeySource): Require
       roles.add(isRead ? "read" : "write");
       // A write that returns a value, or information about a value, also needs `read`.
       if (!isRead && (!BLIND_WRITES.has(operation) || asksForPrevious(item))) roles.add("read");
-      ranges.push(parseOperationRange(item));
+      const isLease = typeof item === "object" && item !== null && "lease" in item;
+      const mayBeReadOnly = isRead && !isLease || name === "reserve";
+      (mayBeReadOnly ? read : written).push(parseOperationRange(item));
       if (operation === "move") {
-        ranges.push(parseOperationRange({ key: item.from, key64: item.from64 }));
+        written.push(parseOperationRange({ key: item.from, key64: item.from64 }));
       }
     }
   }
-  if (ranges.length === 0) roles.add("read");
+  if (read.length + written.length === 0) roles.add("read");
   return {
     roles,
-    isWithin: (prefixes) =>
-      ranges.every((range) => range !== undefined && allowsRange({ prefixes }, ...range)),
+    isWithin: (rights) => allowsAll(rights, written) && allowsAll(widenForRead(rights), read),
   };
+}
+
+/** The start and the end of a range. An undefined end means no bound. */
+type Range = [string, string | undefined];
+
+function allowsAll(rights: KeyRights, ranges: readonly (Range | undefined)[]): boolean {
+  return ranges.every((range) => range !== undefined && allowsRange(rights, ...range));
 }
 
 /** The members of a transaction that name no key. */
@@ -143,7 +163,7 @@ function getOperationName(item: unknown): unknown {
   return typeof item === "object" && item !== null && "op" in item ? item.op : undefined;
 }
 
-function parseOperationRange(item: unknown): [string, string | undefined] | undefined {
+function parseOperationRange(item: unknown): Range | undefined {
   if (typeof item !== "object" || item === null) return undefined;
   const fields = item as Record<string, unknown>;
   const bound = (name: string): string | undefined => {

@@ -25,6 +25,7 @@ const ENTRY_FIELDS = [
   "sha256",
   "roles",
   "prefixes",
+  "readPrefixes",
   "requestsPerSecond",
   "concurrency",
 ];
@@ -56,7 +57,7 @@ export class TokenTable {
 
   /**
    * Parses a token file: `{"tokens": [{"name", "owner"?, "sha256", "roles", "prefixes"?,
-   * "requestsPerSecond"?, "concurrency"?}]}`.
+   * "readPrefixes"?, "requestsPerSecond"?, "concurrency"?}]}`.
    *
    * @throws TokenFileError naming the invalid entry and the reason.
    */
@@ -111,7 +112,8 @@ function parseEntry(token: unknown, i: number): Entry {
   if (!isObject(token)) return fail("must be an object");
   const unknown = Object.keys(token).find((field) => !ENTRY_FIELDS.includes(field));
   if (unknown !== undefined) fail(`unknown field "${unknown}"`);
-  const { name, owner, sha256, roles, prefixes, requestsPerSecond, concurrency } = token;
+  const { name, owner, sha256, roles, prefixes, readPrefixes, requestsPerSecond, concurrency } =
+    token;
   if (typeof name !== "string" || !NAME.test(name)) {
     return fail("name: must be 1 to 64 letters, digits or symbols, without spaces");
   }
@@ -127,6 +129,13 @@ function parseEntry(token: unknown, i: number): Entry {
   }
   if (prefixes !== undefined && !isNonEmptyStrings(prefixes)) {
     return fail("prefixes: must be a non-empty array of non-empty strings");
+  }
+  if (readPrefixes !== undefined) {
+    if (!isNonEmptyStrings(readPrefixes)) {
+      return fail("readPrefixes: must be a non-empty array of non-empty strings");
+    }
+    if (prefixes === undefined) fail('readPrefixes: needs "prefixes", or every key is writable');
+    if (!roles.includes("read")) fail("readPrefixes: needs the role read");
   }
   for (const [field, value] of Object.entries({ requestsPerSecond, concurrency })) {
     if (value !== undefined && !(typeof value === "number" && value > 0)) {
@@ -144,13 +153,17 @@ function parseEntry(token: unknown, i: number): Entry {
       owner: owner?.normalize(),
       roles: new Set(roles),
       // A prefix also covers the locks, elections, queues and rate limits whose names start with
-      // it.
-      prefixes: prefixes && [...prefixes, ...prefixes.flatMap(namedObjectPrefixes)]
-        .map((prefix) => latin1FromBytes(utf8Bytes(prefix))),
+      // it. A read-only prefix covers only keys.
+      prefixes: prefixes && [...prefixes, ...prefixes.flatMap(namedObjectPrefixes)].map(toKey),
+      ...readPrefixes && { readPrefixes: readPrefixes.map(toKey) },
       requestsPerSecond: requestsPerSecond as number | undefined,
       concurrency: concurrency as number | undefined,
     },
   };
+}
+
+function toKey(text: string): string {
+  return latin1FromBytes(utf8Bytes(text));
 }
 
 function isNonEmptyStrings(value: unknown): value is string[] {

@@ -64,35 +64,41 @@ Deno.test("a write also needs the role read if it reveals anything about a value
   ]));
 
 Deno.test("an operation is within a prefix only if all of its keys can be parsed and are", () =>
-  assertRows((item) => requiredPermissions({ then: [item] }, "operations").isWithin(["a"]), [
-    [{ key: "a1" }, true],
-    [{ key: "b", prefix: "a" }, false],
-    [{ key64: "YQ" }, true],
-    [{ key64: "*" }, false],
-    [{ key: ["a"] }, false],
-    [{ key64: ["YQ"] }, false],
-    [{ prefix: "a" }, true],
-    [{ prefix: "" }, false],
-    [{ start: "a", end: "b" }, true],
-    [{ start: "a", end: "c" }, false],
-    [{ start: "a" }, false],
-    [{ end: "b" }, false],
-    [{ op: "move", key: "a", from64: "YQ" }, true],
-    [{ op: "move", key: "a", from: "b" }, false],
-    [null, false],
-    ["a", false],
-  ]));
+  assertRows(
+    (item) => requiredPermissions({ then: [item] }, "operations").isWithin({ prefixes: ["a"] }),
+    [
+      [{ key: "a1" }, true],
+      [{ key: "b", prefix: "a" }, false],
+      [{ key64: "YQ" }, true],
+      [{ key64: "*" }, false],
+      [{ key: ["a"] }, false],
+      [{ key64: ["YQ"] }, false],
+      [{ prefix: "a" }, true],
+      [{ prefix: "" }, false],
+      [{ start: "a", end: "b" }, true],
+      [{ start: "a", end: "c" }, false],
+      [{ start: "a" }, false],
+      [{ end: "b" }, false],
+      [{ op: "move", key: "a", from64: "YQ" }, true],
+      [{ op: "move", key: "a", from: "b" }, false],
+      [null, false],
+      ["a", false],
+    ],
+  ));
 
 Deno.test("a range without an end is not within even the last prefix", () =>
-  assertRows((item) => requiredPermissions({ if: [item] }, "operations").isWithin(["\xff"]), [
-    [{ start64: "_w" }, false],
-    [{ prefix64: "_w" }, true],
-  ]));
+  assertRows(
+    (item) => requiredPermissions({ if: [item] }, "operations").isWithin({ prefixes: ["\xff"] }),
+    [
+      [{ start64: "_w" }, false],
+      [{ prefix64: "_w" }, true],
+    ],
+  ));
 
 Deno.test("a lock is within a prefix by its name, and leaving its queue is a write", () =>
   assertRows((document) => {
     const { roles, isWithin } = requiredPermissions(document, "lock");
-    return [isWithin(["{lock/a"]), ...roles];
+    return [isWithin({ prefixes: ["{lock/a"] }), ...roles];
   }, [
     [{ name: "a1" }, [true]],
     [{ name: "a1", leave: true }, [true, "write"]],

@@ -13,17 +13,15 @@ function renderOption({ flags, description, argChoices, defaultValue }: Option):
 }
 
 /**
- * Returns list items for a command, its options and its subcommands. An option is described only
+ * Returns a section for a command, and one for each subcommand. An option is described only
  * once. `firstUses` maps each description to the command that has it.
  */
 function renderCommand(command: Command, parent: string, firstUses: Map<string, string>): string[] {
   const path = `${parent} ${command.name()}`;
   const renderChildren = () =>
     command.commands.flatMap((child) => renderCommand(child, path, firstUses));
-  // A group of subcommands is a command itself only if it takes arguments.
-  if (command.commands.length > 0 && command.registeredArguments.length === 0) {
-    return renderChildren();
-  }
+  // A group of subcommands may have no action of its own. Commander has no getter for the action.
+  if (Reflect.get(command, "_actionHandler") === null) return renderChildren();
   const usage = `${path} ${command.usage().replace(/\[(options|command)\]/g, "").trim()}`.trim();
   const byFirstUse = Map.groupBy(command.options, (option) => {
     const text = renderOption(option);
@@ -35,8 +33,7 @@ function renderCommand(command: Command, parent: string, firstUses: Map<string, 
       ? options.map(renderOption)
       : `- ${options.map(({ long }) => code(long!)).join(", ")}: as in ${code(first)}`
   );
-  const head = `- **${code(usage)}**: ${command.description()}`;
-  return [head, ...items.map((item) => `  ${item}`), ...renderChildren()];
+  return [`### ${code(usage)}`, command.description(), items.join("\n"), ...renderChildren()];
 }
 
 export function renderCli(): string {
@@ -50,6 +47,6 @@ export function renderCli(): string {
     "## Exit codes",
     codeBlock(EXIT_HELP.slice(EXIT_HELP.indexOf("\n")).replaceAll(/^ +/gm, "")),
     "## Commands",
-    program.commands.flatMap((command) => renderCommand(command, "kv", firstUses)).join("\n"),
+    ...program.commands.flatMap((command) => renderCommand(command, "kv", firstUses)),
   ].join("\n\n");
 }

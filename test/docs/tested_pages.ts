@@ -25,5 +25,5 @@ export const SDK_PAGES: readonly string[] = [
   "docs/reference/sdk-examples.md",
   "docs/reference/sdk.md",
   "docs/how-to/locks-and-queues.md",
-  "docs/how-to/edge-caching.md",
+  "docs/how-to/sdk-cache.md",
 ];

@@ -90,7 +90,12 @@ Deno.test({
       });
     }
 
-    const commands = ["how-to/backup-restore", "internals/backups", "how-to/disaster-recovery"]
+    const commands = [
+      "how-to/backup-restore",
+      "internals/backups",
+      "how-to/undo",
+      "how-to/disaster-recovery",
+    ]
       .flatMap(listCommands).flatMap(
         addAlternatives,
       );

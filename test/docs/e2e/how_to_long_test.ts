@@ -78,32 +78,31 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     for (const http of await Promise.all(initial.map((node) => machines.start(node)))) {
       await awaitReady(http);
     }
-    const readReplica = listCommands("edge-caching").find((line) => line.includes("--role "))!;
+    const readReplica = listCommands("read-replicas").find((line) => line.includes("--role "))!;
     for (const node of [first("scale"), readReplica]) await awaitReady(await machines.start(node));
   },
-  "edge-caching": async (terminal) => {
-    const blocks = codeBlocks(`${FOLDER}edge-caching.md`);
+  "edge-proxy read-replicas": async (terminal) => {
+    const blocks = codeBlocks(`${FOLDER}edge-proxy.md`);
     await run(terminal, "deno task cluster");
     for (const step of parseSteps(blocks.slice(0, 2)) as CommandStep[]) {
       // The proxy is not restarted, so its copy has an age.
       await terminal.perform({ ...step, output: step.output?.replace("null", "…") });
     }
-    const site = blocks.findIndex(({ source }) => source.includes("--client-site"));
-    for (const step of parseSteps(blocks.slice(site, site + 2))) await terminal.perform(step);
+    const site = codeBlocks(`${FOLDER}read-replicas.md`).slice(0, 2);
+    for (const step of parseSteps(site)) await terminal.perform(step);
   },
   "tiering": async (terminal) => {
     const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;
     await awaitReady(await new Machines(terminal).start(command));
   },
-  "backup-restore disaster-recovery": async (terminal) => {
+  "backup-restore undo disaster-recovery": async (terminal) => {
     await run(terminal, first("backup-restore"));
     await run(terminal, "deno task cluster --nodes 1");
     await run(terminal, "deno task kv put tenant/7/name ada");
     await run(terminal, "deno task kv backup repository/ --key-file backup.key");
-    const [history, from, restore] = listCommands("disaster-recovery")
-      .map((line) => line.replace("s3://bucket/prod", "repository/").replace(/ --at [^)]*/, ""));
-    await run(terminal, history);
-    await run(terminal, `${from}; ${restore}`);
+    const localize = (line: string) => line.replace("s3://bucket/prod", "repository/");
+    await run(terminal, localize(first("undo")));
+    await run(terminal, localize(first("disaster-recovery")));
   },
   "migrate": async (terminal) => {
     await using target = new Terminal();

@@ -69,10 +69,16 @@ for (const [i, [name, count]] of Object.entries(COUNTS).entries()) {
     }));
 }
 
+/** Stores one key more than a listing can compare. One `MSET` cannot write that many. */
+async function storeTooManyKeys(client) {
+  const pairs = times(REDIS_LISTED_KEYS_MAX + 1, (i) => [`k${i}`, 1]);
+  while (pairs.length > 0) await client.call("MSET", ...pairs.splice(0, 10_000).flat());
+}
+
 Deno.test("slow scripts that list too many keys to compare are atomic, and hold up only a commit", () =>
   simulate(2, async ({ connect, repeat }) => {
     const [other, ...clients] = await Promise.all(times(4, (i) => connect(i % 3)));
-    await other.call("MSET", ...times(REDIS_LISTED_KEYS_MAX + 1, (i) => [`k${i}`, 1]).flat());
+    await storeTooManyKeys(other);
     // Each further listing takes a round trip, so the script lasts without using much CPU time.
     const script = `local n = #redis.call('KEYS', '*slot:*')
       local untilS = redis.call('TIME')[1] + 3
@@ -113,7 +119,7 @@ for (const partitions of [1, 2]) {
   Deno.test(`a huge listing of ${partitions} partitions misses no write during its commit`, () =>
     simulate(partitions, async ({ cluster, connect }) => {
       const [client, other] = [await connect(0), await connect(1)];
-      await other.call("MSET", ...times(REDIS_LISTED_KEYS_MAX + 1, (i) => [`k${i}`, 1]).flat());
+      await storeTooManyKeys(other);
       interceptReservedCommit(cluster, () => {
         dropReservations(cluster);
         return other.call("SET", "k:late", 1);

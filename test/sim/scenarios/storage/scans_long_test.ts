@@ -39,7 +39,7 @@ async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]
 }
 
 Deno.test("a scan sends one request per node", async () => {
-  await withCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
+  await withCluster({ nodes: 3, partitions: 12, gathersLeaders: false }, async (cluster) => {
     const [first, second] = cluster.nodes;
     cluster.start();
     await cluster.settle();

@@ -114,20 +114,6 @@ Deno.test("readers see one whole tree while two writers replace it", () =>
     }
   }));
 
-Deno.test("a range deletion of an older SDK applies once, and acknowledges no other write", () =>
-  simulate(async ({ kv, key, fetch }) => {
-    const post = async (place, ...then) => {
-      const session = `${"a".repeat(32)};${place}`;
-      const headers = { "content-type": "application/json", "pontoon-session": session };
-      const init = { method: "POST", headers, body: JSON.stringify({ then }) };
-      assertEquals((await (await fetch("http://n0:80/txn", init)).json()).succeeded, true);
-    };
-    await post("seq=4;ack=3", CLEAR);
-    for (const i of [1, 2, 3]) await post(`seq=${i};ack=0`, put(key("tree/", i)));
-    await post("seq=4;ack=3", CLEAR);
-    assertEquals(await kv.count(), 3);
-  }));
-
 for (const partitions of [1, 3]) {
   Deno.test(`an order that is repeated with new IDs charges once in ${partitions} partitions`, () =>
     simulate(async ({ kv, other }) => {

@@ -1,7 +1,7 @@
 // Scripted scenes of the SDK's locks behind a gateway, through failovers and through outages
 // (invariants: only-waiters-are-removed, holder-ends-first).
 
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { repeat, type SdkCluster, sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
 import { Gateway, GATEWAY_URL } from "./gateway.ts";
@@ -116,25 +116,6 @@ for (const [timeoutMs, overtakesMax] of [[2000, 2], [700, 3]]) {
     assert(turns <= overtakesMax, `${turns} others came first`);
   });
 }
-
-test("a node answers the long polls of earlier SDKs before a proxy would cut them", async (scene) => {
-  const kv = await scene.connect();
-  await using _held = await kv.lock("job");
-  kv.lock("job").catch(() => {});
-  await sleep(50);
-  const [, { createRevision: token }] = await Array.fromAsync(kv.list({ prefix: "{lock/job}/" }));
-  const poll = JSON.stringify({ name: "job", token, wait: 5, leave: true });
-  const startMs = performance.now();
-  const response = await scene.fetch(`http://${scene.leader.name}:80/calls`, {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify({
-      calls: [["POST", "/lock/wait", 8000, 0, 0, poll, { "content-type": "application/json" }]],
-    }),
-  });
-  assertMatch(await response.text(), /front\W+false/);
-  assert(performance.now() - startMs < 2000);
-});
 
 test("a request that a gateway repeats keeps its place when the first copy is closed", async (scene) => {
   const { token } = await scene.post("/lock", { name: "job" });

@@ -154,7 +154,7 @@ export type CopyEnd = ReturnType<typeof decodeEnd>;
 export const decodeEnd = block({
   /** Content hash of the live records. */
   content,
-  /** State hash that `GET /cluster/hash` returns for a replica at the dump's index. */
+  /** Zeros, or the replica's state hash in a dump of 0.10.0 or earlier. Nothing reads it. */
   stateHash: text(/^[\da-f]{16}$/),
 });
 

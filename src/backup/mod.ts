@@ -5,3 +5,4 @@ export * from "./content_hash.ts";
 export * from "./metadata.ts";
 export * from "./partition_dump.ts";
 export * from "./records.ts";
+export * from "./record_hasher.ts";

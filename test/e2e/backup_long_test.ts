@@ -143,18 +143,6 @@ Deno.test("a killed and resumed backup under writes restores into a cluster of a
     assertEquals(partitions.length, 4);
     assert(content.lasting.count > KEYS / 2 && content.expiring.count > 0);
     assertEquals((await run(["restore", file, ...into])).code, 4, "the target is no longer empty");
-    // Without writes, a dump's state hash equals that of any replica at the same index.
-    const quiet = `${folder}/b.kvb`;
-    assertEquals((await run(["backup", quiet, ...from])).code, 0);
-    const { partitions: copies } = JSON.parse((await run(["verify", quiet, "-o", "json"])).out);
-    for (const { partition, applied, stateHash } of copies) {
-      const query = `partition=${partition}&applied=${applied}`;
-      for (const { http } of source.nodes) {
-        const response = await fetch(`http://${http}/cluster/hash?${query}`);
-        const [replica] = (await response.json()).partitions;
-        if (replica.applied === applied) assertEquals(replica.hash, stateHash);
-      }
-    }
   } finally {
     Deno.removeSync(folder, { recursive: true });
   }

@@ -15,7 +15,7 @@ import {
 import { PARTITION_COPIES_MAX, RESPONSE_YIELDS_MS } from "../../src/base/limits.ts";
 import { encodeBase64Url } from "../../src/base/base64url.ts";
 import { BackupRoutes } from "../../src/http/backup/backup_routes.ts";
-import { stateHash, type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
+import { type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { largeTest } from "../support/scale.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
@@ -57,7 +57,6 @@ Deno.test("a copy contains the state at its start, with matching hashes", async 
   api.node.timeMs = 2000;
   await api.put("/key/farther", "of another partition");
   await api.put("/key/last", "1");
-  const frozenHash = stateHash(api.node.store.freeze());
   const response = await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
   assertEquals(response.headers.get("pontoon-partition"), String(PARTITION));
   assertEquals(response.headers.get("pontoon-applied"), "304");
@@ -85,7 +84,7 @@ Deno.test("a copy contains the state at its start, with matching hashes", async 
   assertEquals(keys.length, 302, "expired records are omitted");
   assertEquals(block.type, BlockType.End);
   const end = decodeEnd(block.payload);
-  assertEquals(end, { content: sum.content(), stateHash: frozenHash });
+  assertEquals(end.content, sum.content());
   assertEquals(end.content.expiring.count, 1);
   assertEquals(reader.next(), undefined);
 });
@@ -114,14 +113,6 @@ Deno.test("want=hash returns only the begin and end blocks", async () => {
   const [begin, end, ...rest] = await blocksOf(api, `${BASE}/copy?want=hash`);
   assertEquals([begin.type, end.type, rest], [BlockType.Begin, BlockType.End, []]);
   assertEquals(decodeEnd(end.payload), decodeEnd(whole.at(-1)!.payload));
-});
-
-Deno.test("a dump without the state hash has the same content hash", async () => {
-  const api = new Api();
-  await fill(api, 100);
-  const [, whole] = await blocksOf(api, `${BASE}/copy?want=hash`);
-  const [, end] = await blocksOf(api, `${BASE}/copy?want=hash`, { "pontoon-content-only": "true" });
-  assertEquals(decodeEnd(end.payload), { ...decodeEnd(whole.payload), stateHash: "0".repeat(16) });
 });
 
 largeTest("a node limits the number of copies and releases unread ones", async () => {

@@ -112,20 +112,18 @@ function print(
         changes,
         changesTo: lastWholeRevision(changesTo),
         at: restorePoints.get(begin.partition)?.revision,
-        stateHash: end?.stateHash,
         content: end?.content,
         gone,
       })),
     });
   }
   const lines = tableLines(
-    rows.map(({ begin, records, changes, changesTo, end }) => ({
+    rows.map(({ begin, records, changes, changesTo }) => ({
       partition: begin.partition,
       index: begin.applied,
       keys: records,
       changes,
       upTo: lastWholeRevision(changesTo),
-      stateHash: end?.stateHash ?? "",
     })),
     formatCount,
   );

@@ -579,7 +579,8 @@ Deno.test("an interrupted restore resumes, but only into the same cluster", asyn
   await good(source, "backup", file);
   const restored = () => JSON.parse(Deno.readTextFileSync(`${file}.restored`));
   // Truncate the batched responses, and reject all batches once some keys have been restored.
-  target.cut = (path) => path !== "/calls" ? undefined : restored().count > 0 ? "refuse" : 20_000;
+  target.cut = (path) =>
+    !/^\/(calls|batch)/.test(path) ? undefined : restored().count > 0 ? "refuse" : 20_000;
   const cutOff = await kv(target, "restore", file);
   assert(cutOff.code !== 0 && cutOff.err.includes("continue with --resume"), cutOff.err);
   const { count } = restored();
@@ -594,7 +595,7 @@ Deno.test("an interrupted restore resumes, but only into the same cluster", asyn
   assertEquals((await kv(target, "restore", file, "--resume")).code, 1, "nothing to resume");
 });
 
-Deno.test("verify reports the same content and state hashes as the cluster", async () => {
+Deno.test("verify reports the same content hash as the backup", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await fill(source, 200);
@@ -602,10 +603,6 @@ Deno.test("verify reports the same content and state hashes as the cluster", asy
   const { json } = await good(source, "backup", file);
   const { json: verified } = await good(source, "verify", file, "--at", "copy");
   assertEquals(verified.content satisfies Content, json.content);
-  const [first] = verified.partitions;
-  const response = await fetch(`http://${source.url}/cluster/hash?partition=${first.partition}`);
-  const { partitions } = await response.json();
-  assertEquals(first.stateHash, partitions[0].hash);
 });
 
 Deno.test("backup prints the content hash that a restore of its changes prints", async () => {

@@ -60,7 +60,7 @@ function setUp(sizes = [], members = {}) {
   const deps = createDeps({
     freezePartition: freeze,
     salvagePartition: freeze,
-    meters: { requestsBegun: 0 },
+    meters: { requestsBegun: 0, apply: { count: 0 } },
     isCutOffFrom: () => false,
     onStopping: (listener) => (stopListeners.add(listener), () => stopListeners.delete(listener)),
     ...members,

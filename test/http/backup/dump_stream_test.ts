@@ -11,7 +11,7 @@ const block = (type) => ({ type, partition: 1, run: 0, sequence: 0, payload: new
 const [RECORDS, ITEMS] = [block(BlockType.Records), block(BlockType.Items)];
 
 /** Streams `steps`, each of which takes `stepMs`. A pause is recorded and ends at once. */
-function setUp(steps, { stepMs = 0, isBusy = false, fetchSteps, probe } = {}) {
+function setUp(steps, { stepMs = 0, activity = "idle", fetchSteps, probe } = {}) {
   const [clock, log, pauses, ends] = [new VirtualClock(), createLog(), [], []];
   clock.nowMs = 100;
   clock.setTimer = (delayMs, callback) => {
@@ -28,7 +28,7 @@ function setUp(steps, { stepMs = 0, isBusy = false, fetchSteps, probe } = {}) {
     }
   }
   const onEnd = (isWhole) => ends.push(isWhole);
-  const dump = new DumpStream(clock, log, generate(), fetchSteps, () => isBusy, onEnd, probe);
+  const dump = new DumpStream(clock, log, generate(), fetchSteps, () => activity, onEnd, probe);
   return Object.assign(state, { dump });
 }
 
@@ -40,10 +40,18 @@ Deno.test("a stream sends the blocks of its steps, and reports once that it is w
 });
 
 Deno.test("a stream goes on soon after a hang of the process", async () => {
-  const { dump, clock } = setUp([RECORDS], { stepMs: 600_000, isBusy: true });
+  const { dump, clock } = setUp([RECORDS], { stepMs: 600_000, activity: "serving" });
   await Array.fromAsync(dump.stream);
   assert(clock.nowMs < 620_000, `${clock.nowMs} ms`);
 });
+
+Deno.test("a dump takes all of an idle node's time, and a share of a busy node's", () =>
+  assertRows(async (activity) => {
+    const { dump, clock } = setUp(Array(99).fill(RECORDS), { stepMs: 1, activity });
+    const startedMs = clock.nowMs;
+    await Array.fromAsync(dump.stream);
+    return 99 / (clock.nowMs - startedMs);
+  }, [["idle", 1], ["replicating", 0.5], ["serving", 0.1]]));
 
 Deno.test("steps that take no time still yield to the event loop", () =>
   assertRows(async (count) => {

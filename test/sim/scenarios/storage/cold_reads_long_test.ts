@@ -300,7 +300,7 @@ Deno.test("operations on metadata read no value", async () => {
   });
 });
 
-Deno.test("a backup reads each value once, and agrees with the state hash", async () => {
+Deno.test("a backup reads each value once, also when it resumes", async () => {
   await withColdCluster(async (cold) => {
     // These keys fill several fetches, and include inline and hot values.
     const keys = range(0, 2500).map((number) => `{b}${keyAt(number)}`);
@@ -347,10 +347,6 @@ Deno.test("a backup reads each value once, and agrees with the state hash", asyn
     assertEquals([resumed.records, resumed.end], [whole.records.slice(1500), whole.end]);
     const hashed = await copy(`copy=${whole.begin.copy}&want=hash`);
     assertEquals([hashed.records, hashed.end, hashed.reads], [[], whole.end, whole.reads]);
-    for (const replica of cold.replicasOf(partition)) {
-      const path = `/cluster/hash?partition=${partition}&applied=${whole.begin.applied}`;
-      assertEquals((await cold.http(replica, path)).json().partitions[0].hash, whole.end.stateHash);
-    }
     // A client that leaves must not keep the values that were fetched ahead.
     const headers = { [BLOCK_TYPES_HEADER]: "all" };
     await cold.run(() =>

@@ -46,6 +46,7 @@ const PRIVATE_ROUTES: readonly string[] = [
   "GET /cluster/partitions/{partition}/copy",
   "GET /cluster/partitions/{partition}/changes",
   "GET /cluster/moment",
+  "POST /batch/puts",
   "POST /cluster/edits",
   "GET /dashboard/events",
 ];

@@ -44,11 +44,10 @@ export function parseDocument(text: string): OperationJson {
 
 /** Throws `TypeError` if the line has a field that is not in `known`. */
 export function assertKnown({ members }: OperationJson, known: readonly string[]): void {
-  const unknown = Object.keys(members).find((name) => !known.includes(name));
-  if (unknown === undefined) return;
-  throw new TypeError(
-    `unknown field ${JSON.stringify(unknown)}; expected ${known.join(", ")}`,
-  );
+  for (const name in members) {
+    if (known.includes(name)) continue;
+    throw new TypeError(`unknown field ${JSON.stringify(name)}; expected ${known.join(", ")}`);
+  }
 }
 
 /** Returns a field, or undefined if it is absent or null. Throws `TypeError` on a wrong type. */

@@ -57,6 +57,15 @@ export function parseValue(members: ValueMembers): Uint8Array<ArrayBuffer> {
   }
 }
 
+/** Throws `RequestError` if a key's value is too large. */
+export function checkValueSize(key: Key, value: Uint8Array, valueSizeBytesMax: number): void {
+  if (value.length <= valueSizeBytesMax) return;
+  throw new RequestError(
+    "value-too-large",
+    `The value of ${keyText(key)} exceeds the limit of ${valueSizeBytesMax} bytes`,
+  );
+}
+
 /** Returns the value and content type to store, after checking the size limit. */
 export function parseStoredValue(
   members: ValueMembers & { readonly contentType?: string },
@@ -64,12 +73,7 @@ export function parseStoredValue(
   valueSizeBytesMax: number,
 ): { value: Uint8Array<ArrayBuffer>; contentType: string } {
   const value = parseValue(members);
-  if (value.length > valueSizeBytesMax) {
-    throw new RequestError(
-      "value-too-large",
-      `The value of ${keyText(key)} exceeds the limit of ${valueSizeBytesMax} bytes`,
-    );
-  }
+  checkValueSize(key, value, valueSizeBytesMax);
   const given = members.contentType ?? (members.json === undefined ? null : "application/json");
   return { value, contentType: storedContentType(given, value, members.json !== undefined) };
 }

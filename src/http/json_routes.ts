@@ -163,7 +163,7 @@ function mayUseDocuments({ roles }: Principal): boolean {
 
 /** Returns a 403 response unless the principal may perform every operation in `document`. */
 export function authorizeBody(
-  { keys }: DocumentRoute,
+  { keys }: Route,
   document: unknown,
   principal: Principal,
 ): Response | undefined {

@@ -49,7 +49,7 @@ export type Handler = (
  * - `range`: as bounds in the query.
  * - `partition`: nowhere, because it accesses all keys of a partition.
  * - `database`: as a Deno KV database in the path.
- * - `operations`: in the operations of the JSON body.
+ * - `operations`: in the operations of the body.
  * - `lock`, `election`, `queue`, `rate`: as the `name` field of the JSON body.
  */
 export type KeySource =

@@ -14,6 +14,7 @@ import { rawRequest } from "../http/harness.ts";
 import type { TestClient } from "../redis/client.ts";
 import { ManualClock, TestRedisServer } from "../redis/harness.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { PACKED_HEADERS } from "../support/packed_puts.ts";
 
 /** Entries of a token file by name. The secret of a token is its name. */
 export type Tokens = Record<string, { roles: string[]; prefixes?: string[] }>;
@@ -100,6 +101,7 @@ export class GuardedNode implements AsyncDisposable {
       ...(stream && { "content-type": "application/json" }),
       ...(target.startsWith("/cluster/edits") &&
         { "content-type": "application/vnd.pontoon.edits" }),
+      ...(target === "/batch/puts" && PACKED_HEADERS),
       ...(target.endsWith("/items") &&
         { "if-none-match": "*", "content-type": CONTENT_TYPES.list }),
     };

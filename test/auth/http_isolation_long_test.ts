@@ -6,6 +6,7 @@ import { ROUTES } from "../../src/http/routes.ts";
 import { OPERATIONS } from "../../src/http/txn/operations.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { DENO_KV, GuardedNode, RW } from "./harness.ts";
+import { packPuts } from "../support/packed_puts.ts";
 
 const TOKENS = {
   foreign: { roles: RW, prefixes: ["{v}own/", "own/", "{deno/own}", "{lock/own}"] },
@@ -76,6 +77,8 @@ const WITH_KEYS: readonly Case[] = [
   ["POST", "/txn", {
     then: [{ op: "delete", key: "{v}SECRET-name" }, { op: "delete", key: "far" }],
   }],
+  ["POST", "/batch/puts", packPuts({ key })],
+  ["POST", "/batch/puts", packPuts({ key: "own/a" }, { key })],
   ["POST", "/batch", { operations: [{ op: "get", key }, { op: "get", key: "{v}n" }] }],
   ["POST", "/batch", { operations: [{ op: "put", key, value: "x" }, { op: "delete", key }] }],
   ["POST", "/calls", { calls: [["GET", KEY_PATH, 100]] }],

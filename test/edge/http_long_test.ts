@@ -6,6 +6,7 @@ import { connect } from "../../src/client/mod.ts";
 import { NO_POLICY } from "../../src/http/access/mod.ts";
 import { resetTokens, setToken, simPolicy } from "../sim/world/tokens.ts";
 import { JSON_TYPE, type Shop, shopTest, sleep } from "./shop.ts";
+import { PACKED_HEADERS, packPuts } from "../support/packed_puts.ts";
 
 const PUT = { method: "PUT", body: "x" };
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
@@ -459,6 +460,21 @@ shopTest("before a home without tokens, no route takes a local token beyond its 
   assertEquals(await post("manager", "/keys/moment", {}), 200);
   assertEquals(await post("root", "/cluster/hot", { durationMs: 100 }), 200);
   assertEquals(await post("operator", "/cluster/caches", rule), 200);
+});
+
+shopTest("before a home without tokens, packed puts stay within a local token's keys", {
+  config: { access: simPolicy() },
+}, async (shop) => {
+  using _ = { [Symbol.dispose]: resetTokens };
+  setToken("till", { roles: ["write"], prefixes: ["{t}in-"] });
+  await shop.open();
+  const post = async (...keys: string[]) =>
+    (await shop.atShop("/batch/puts", {
+      method: "POST",
+      body: packPuts(...keys.map((key) => ({ key }))),
+      headers: { ...bearer("till"), ...PACKED_HEADERS },
+    })).status;
+  assertEquals([await post("{t}in-a"), await post("{t}in-a", "{t}out")], [200, 403]);
 });
 
 const STALE = { consistency: "stale" } as const;

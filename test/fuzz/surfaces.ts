@@ -2,7 +2,7 @@
 // lists its documented errors; any other exception is a finding.
 
 import { CodecError } from "../../src/base/codec.ts";
-import { BlockReader } from "../../src/backup/mod.ts";
+import { BlockReader, RecordHasher } from "../../src/backup/mod.ts";
 import * as documents from "../../src/backup/metadata.ts";
 import { decodeChanges, decodeRecords } from "../../src/backup/records.ts";
 import { decodeEnvelope as decodeGossip, Gossip, GOSSIP_DATAGRAM } from "../../src/gossip/mod.ts";
@@ -52,6 +52,7 @@ import { SnapshotRig } from "../snapshot/rig.ts";
 import { Ended, WalRig } from "../wal/rig.ts";
 import { dumpSurface } from "./dump_surface.ts";
 import { httpSurface } from "./http_surface.ts";
+import { packedPutsSurface } from "./packed_puts_surface.ts";
 import { FrameType, type Recording } from "./recording.ts";
 import type { Surface } from "./surface.ts";
 
@@ -136,6 +137,7 @@ export function surfacesOf(recording: Recording): Surface[] {
     cursors(),
     tokens(),
     httpSurface(),
+    packedPutsSurface(),
     redisRequests(),
     redisReplies(),
     dumpSurface(),
@@ -367,6 +369,9 @@ function backups(): Surface {
     documents.decodeChangesGone,
     documents.decodeTrailer,
     decodeRecords,
+    (payload: Uint8Array) => {
+      for (const hasher = new RecordHasher(payload); hasher.advance(););
+    },
     decodeChanges,
   ];
   return {

@@ -8,6 +8,7 @@ import { EventStream } from "./event_stream.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { Api, type CallInit, rawRequest } from "./harness.ts";
 import { mismatch } from "./json_schema.ts";
+import { PACKED_HEADERS, packPuts } from "../support/packed_puts.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 
@@ -52,6 +53,14 @@ function backupCalls(): Call[] {
       status: 200,
     },
     post("/cluster/edits", {}, 400),
+    {
+      method: "POST",
+      path: "/batch/puts",
+      target: "/batch/puts",
+      init: { body: packPuts({ key: "packed" }), headers: PACKED_HEADERS },
+      status: 200,
+    },
+    post("/batch/puts", {}, 400),
   ];
 }
 

@@ -1,5 +1,8 @@
 // The most expensive inputs of every HTTP route.
 
+import { PACKED_PUTS_TYPE, writePackedPut } from "../../../src/backup/packed_puts.ts";
+import { BytesWriter } from "../../../src/base/codec.ts";
+import { PACKED_PUTS_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { ROUTES } from "../../../src/http/routes.ts";
 
 const MiB = 1024 * 1024;
@@ -219,6 +222,11 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "POST /cluster/partitions/{partition}/abandon": document(`${PARTITION}/abandon`, {}),
   "GET /cluster/partitions/{partition}/copy": [get(`${PARTITION}/copy`, "keys")],
   "GET /cluster/partitions/{partition}/changes": [get(`${PARTITION}/changes?after=1`, "keys")],
+  "POST /batch/puts": [
+    post("/batch/puts", "one JSON value", PACKED_PUTS_SIZE_BYTES_MAX, packJsonPut, {
+      headers: { "content-type": PACKED_PUTS_TYPE },
+    }),
+  ],
   "POST /cluster/edits": [
     post(
       "/cluster/edits?key64=YQ&type=a%2Fb&since=1",
@@ -251,4 +259,12 @@ export function httpInputs(): Map<string, readonly HttpInput[]> {
     ];
     return [name, [...inputs, ...malformed]];
   }));
+}
+
+function packJsonPut(sizeBytes: number): Uint8Array<ArrayBuffer> {
+  const writer = new BytesWriter();
+  const value = `[${"0,".repeat(Math.max(0, Math.floor(sizeBytes / 2) - 32))}0]`;
+  const contentType = "application/json";
+  writePackedPut(writer, { kind: "put", key: "a", expiry: { kind: "none" }, contentType, value });
+  return writer.take();
 }

@@ -3,7 +3,13 @@
 // The dumps and the changes form one log, whose writes are identified by their position in the
 // file. A first pass finds the last write of each changed key. Later passes read only those writes.
 
-import { BlockType, type Content, ContentSum, recordHash } from "../../backup/mod.ts";
+import {
+  BlockType,
+  type Content,
+  ContentSum,
+  decodeRecords,
+  recordHash,
+} from "../../backup/mod.ts";
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
 import {
   isLocalKey,
@@ -113,13 +119,16 @@ export class RestoredKeys {
     return this.#prefixes.find((prefix) => key.startsWith(prefix));
   }
 
-  /** Returns a live key under its name in the target, or nothing if the key is not selected. */
-  #select<Value extends RestoredKey>(value: Value): Value[] {
+  /** Returns a live key under its name in the target, or undefined if the key is not selected. */
+  #select<Value extends RestoredKey>(value: Value): Value | undefined {
     const { prefix, toPrefix } = this.#selection;
     const found = this.#findPrefix(value.key);
-    if (found === prefix) return [{ ...value, key: toPrefix + value.key.slice(prefix.length) }];
-    if (found !== undefined) this.omittedPrefixes.add(found);
-    return [];
+    if (found !== prefix) {
+      if (found !== undefined) this.omittedPrefixes.add(found);
+      return undefined;
+    }
+    if (prefix === toPrefix) return value;
+    return { ...value, key: toPrefix + value.key.slice(prefix.length) };
   }
 
   /** Yields the writes of the changed keys. The dumps go first, although the file mixes both. */
@@ -140,6 +149,7 @@ export class RestoredKeys {
   #readLastWrites(block: CurrentBlock): Iterable<RecordView | WatchEvent> {
     const first = findFirstPosition(block);
     const isDump = block.type === BlockType.Records;
+    if (isDump && !this.targetState.hasChanges) return decodeRecords(block.payload);
     if (!isDump && !this.#lastWrites.mayIntersect(first, block.endBytes)) return [];
     return readWrites(block).filter(({ key }, index) =>
       this.#lastWrites.has(first + index) || isDump && !this.#mayHaveChanged(key)
@@ -158,8 +168,13 @@ export class RestoredKeys {
         if (this.#findPrefix(key) === undefined || isCollectionMarker(value)) continue;
         if ("kind" in write && !isLivePut(write)) continue;
         const expiry = chooseExpiry(write, restorePoint, this.#policy);
-        if (expiry === undefined) this.#noteExpired(key, computeTtlMs(write, restorePoint)!);
-        else values.push(...this.#select({ key, value, contentType, ...expiry }));
+        if (expiry === undefined) {
+          this.#noteExpired(key, computeTtlMs(write, restorePoint)!);
+          continue;
+        }
+        const { ttlMs, wallDeadlineMs } = expiry;
+        const selected = this.#select({ key, value, contentType, ttlMs, wallDeadlineMs });
+        if (selected !== undefined) values.push(selected);
       }
       for (const value of values) this.#noteQueue(value, restorePoint.queueAheadMs);
       yield { values, endBytes };
@@ -183,7 +198,7 @@ export class RestoredKeys {
     const passed = new Set<string>();
     const found = findCollections(this.targetState, this.#policy, undefined, passed);
     for (const key of passed) if (key.startsWith(this.#selection.prefix)) this.passedCount++;
-    return replayCollections(this.targetState, found.flatMap((one) => this.#select(one)));
+    return replayCollections(this.targetState, found.flatMap((one) => this.#select(one) ?? []));
   }
 
   /** Yields all keys: first the plain values, then the large collections. */

@@ -42,26 +42,34 @@ class HeldLines implements Disposable {
  * input ends within a collection, unless `allowsIncomplete`.
  */
 export async function* holdPartialCollections(
-  lines: AsyncIterable<Line>,
+  runs: AsyncIterable<readonly Line[]>,
   allowsIncomplete: boolean,
-): AsyncGenerator<Line> {
+): AsyncGenerator<readonly Line[]> {
   let held: HeldLines | undefined;
   const drop = () => {
     held?.[Symbol.dispose]();
     held = undefined;
   };
   try {
-    for await (const line of lines) {
-      if (line.text.trim() === "") continue;
-      const { part = 1, more = false } = findPart(line.text) ?? {};
-      if (part === 1) drop();
-      if (more) {
-        (held ??= new HeldLines()).add(line);
-        continue;
+    for await (const lines of runs) {
+      let passed: Line[] = [];
+      for (const line of lines) {
+        if (line.text.trim() === "") continue;
+        const { part = 1, more = false } = findPart(line.text) ?? {};
+        if (part === 1) drop();
+        if (more) {
+          (held ??= new HeldLines()).add(line);
+          continue;
+        }
+        if (held !== undefined) {
+          yield passed;
+          passed = [];
+          for (const earlier of held.read()) yield [earlier];
+        }
+        drop();
+        passed.push(line);
       }
-      if (held !== undefined) yield* held.read();
-      drop();
-      yield line;
+      yield passed;
     }
     if (held !== undefined && !allowsIncomplete) throw incomplete(ENDS_IN_COLLECTION);
   } finally {

@@ -1,6 +1,7 @@
-// Sends the puts of a bulk load as one transaction per partition. Separate calls would each leave
-// an idempotency record on every replica, and could not carry an absolute deadline. Each put still
-// has its own result: the puts of a rejected transaction are repeated one by one.
+// Sends the puts that cannot be packed (`packed_puts.ts`) as one JSON transaction per partition.
+// Separate calls would each leave an idempotency record on every replica, and could not carry an
+// absolute deadline. Each put still has its own result: the puts of a rejected transaction are
+// repeated one by one.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { TXN_REQUEST_OPERATIONS_MAX } from "../../base/limits.ts";

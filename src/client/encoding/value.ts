@@ -29,8 +29,8 @@ export const JSON_TYPE = "application/json";
 
 /** Returns whether the type is `application/json` or has the `+json` suffix. */
 export function isJsonType(contentType: string): boolean {
-  return contentType === JSON_TYPE ||
-    /^application\/(?:json|[^;]+\+json) *(?:;|$)/i.test(contentType);
+  return contentType === JSON_TYPE || contentType !== TEXT_TYPE &&
+      /^application\/(?:json|[^;]+\+json) *(?:;|$)/i.test(contentType);
 }
 
 /** A value encoded as a request body. */

@@ -5,7 +5,11 @@
 // it cannot check in advance.
 
 import { describeOtherKeys, missingRole, type Principal } from "../../auth/mod.ts";
+import { PACKED_PUTS_PATH } from "../../backup/packed_puts.ts";
+import { encodeBase64Url } from "../../base/base64url.ts";
+import { NO_BYTES } from "../../base/bytes.ts";
 import { forbidden } from "../../http/access/mod.ts";
+import { parsePackedPuts } from "../../http/batch/packed_puts_route.ts";
 import { authorizeBody } from "../../http/json_routes.ts";
 import { RequestError } from "../../http/problem.ts";
 import type { Route } from "../../http/route.ts";
@@ -22,6 +26,11 @@ export function authorizeForOpenHome(
   const mayReachAnyKey = route.keys === undefined && !HARMLESS_PATHS.includes(route.path);
   if (mayReachAnyKey && principal.prefixes !== undefined) {
     return forbidden(principal, describeOtherKeys(principal, true));
+  }
+  if (route.path === PACKED_PUTS_PATH) {
+    const then = parsePackedPuts(body ?? NO_BYTES)
+      .map(({ key }) => ({ op: "put", key64: encodeBase64Url(key) }));
+    return authorizeBody(route, { then }, principal);
   }
   // Some administration reads or changes keys, which the role `admin` alone does not allow.
   const missing = route.role === "admin" && route.keys !== undefined

@@ -2,10 +2,17 @@
 
 import { z } from "zod";
 import { EDITS_TYPE } from "../../backup/mod.ts";
+import { PACKED_PUTS_TYPE } from "../../backup/packed_puts.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { CacheSchema } from "../openapi/schemas.ts";
 import { BLOCKS_TYPE } from "./backup_routes.ts";
-import { json, problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
+import {
+  json,
+  KeyedHeaders,
+  NOT_LEADER,
+  problemResponse,
+  RoutingHeaders,
+} from "../keys/openapi_keys.ts";
 
 const blocks = (description: string) => ({
   description,
@@ -25,7 +32,7 @@ export const backupDescriptions = {
     description:
       "Freezes the partition at an index that includes every write acknowledged before the request, " +
       "and streams it in key order while writes continue: a begin block (index, partition time), " +
-      "record blocks, and an end block (content and state hashes). Requires a token for all keys. " +
+      "record blocks, and an end block (content hash). Requires a token for all keys. " +
       "An interrupted stream can be resumed for one minute by passing `copy`, the name in the first " +
       "block, and `after64`, the last key received.",
     request: {
@@ -68,6 +75,25 @@ export const backupDescriptions = {
       200: blocks("One block with the available changes, up to about 1 MiB."),
       ...problems,
       410: problemResponse("history-gone: some of the changes are no longer retained."),
+    },
+  },
+  "POST /batch/puts": {
+    description:
+      "Applies unconditional puts of one partition atomically, as `POST /txn` does. Used by " +
+      "`kv import`, `kv restore` and `kv follow`.",
+    request: {
+      headers: KeyedHeaders,
+      body: {
+        content: { [PACKED_PUTS_TYPE]: { schema: z.string().meta({ format: "binary" }) } },
+      },
+    },
+    responses: {
+      200: json("The revision of all puts.", z.object({ revision: z.int() })),
+      409: problemResponse("The keys are in different partitions."),
+      413: problemResponse("A value, or the body as a whole, is too large."),
+      421: NOT_LEADER,
+      503: problemResponse("The partition has no leader. Nothing was applied."),
+      504: problemResponse("The outcome is unknown."),
     },
   },
   "POST /cluster/edits": {

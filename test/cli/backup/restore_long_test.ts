@@ -392,7 +392,7 @@ Deno.test("an interrupted restore names --resume, which keeps the instant of an 
   );
   const restore = (...flags) => kv(target, "restore", file, ...flags);
   assertMatch((await restore("--at", "14:02")).err, /ambiguous.* --at 14:02:00.* --at 14:002$/m);
-  target.cut = (path) => /^\/(key\/|txn|calls)/.test(path) ? "refuse" : undefined;
+  target.cut = (path) => /^\/(key\/|txn|calls|batch)/.test(path) ? "refuse" : undefined;
   const { now } = Date;
   const nowMs = now();
   const at = ["--at", `${nowMs - toMs}ms`];

@@ -63,6 +63,8 @@ export const PROBES: Readonly<Record<string, Probe>> = {
     roles: "w",
     body: { operations: [{ op: "delete", key: CANARY, ifRevision: 1 }] },
   },
+  // A valid body would have no condition, and so would change the canary.
+  "POST /batch/puts": { roles: "w", isKeyless: true, body: "invalid" },
   "POST /calls": { roles: "r", body: { calls: [["GET", `/key/${CANARY}`, 1000]] } },
   ...coordinationProbes("lock"),
   ...coordinationProbes("election"),

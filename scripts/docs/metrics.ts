@@ -17,6 +17,10 @@ const DIAGNOSTIC = new RegExp(
       "value_(compactions|scrubbed_bytes)_total",
       "(transfers_won|transactions_finished|link_dropped_messages)_total",
       "map_epoch|most_clock_offset_seconds",
+      "(apply|read_index|snapshot)_duration_seconds",
+      "(cold_blocking_reads|value_written_bytes|value_compacted_bytes|elections_won)_total",
+      "(executed|partition)_bytes_total|partition_locked_\\w+|members_idle",
+      "heap_bytes|link_queued_bytes|watch_history_bytes|proposals|reads|partition_sessions",
     ].join("|")
   })$`,
 );

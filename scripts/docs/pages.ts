@@ -6,7 +6,6 @@ import { renderErrors } from "./errors.ts";
 import { renderHeadlineFigures } from "./headline_figures.ts";
 import { renderMetrics } from "./metrics.ts";
 import {
-  renderClusterFlags,
   renderEdgeFlags,
   renderLevels,
   renderNodeFlags,
@@ -24,7 +23,6 @@ const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> =
   "configuration.md": {
     "node-flags": renderNodeFlags,
     "edge-flags": renderEdgeFlags,
-    "cluster-flags": renderClusterFlags,
   },
   "errors.md": { errors: renderErrors },
   "http-api.md": { routes: () => renderRoutes("public") },

@@ -6,7 +6,6 @@ import { ROUTES } from "../../src/http/routes.ts";
 import { HELP as NODE_HELP } from "../../src/main.ts";
 import { EDGE_HELP } from "../../src/startup/edge_flags.ts";
 import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
-import { HELP as CLUSTER_HELP } from "../cluster/options.ts";
 import { code, codeBlock, table } from "./markdown.ts";
 
 /** Drops the title line of a help text, which may contain the version. */
@@ -20,10 +19,6 @@ export function renderNodeFlags(): string {
 
 export function renderEdgeFlags(): string {
   return renderHelp(EDGE_HELP);
-}
-
-export function renderClusterFlags(): string {
-  return renderHelp(CLUSTER_HELP);
 }
 
 const ROLE_LABELS: Readonly<Record<string, string>> = {

@@ -69,13 +69,31 @@ export class FreeSpace {
     this.#charge(Math.max(0, fileBytes - last.fileBytes), last.reportedBytes - reportedBytes);
     let freeBytes = reportedBytes - this.#uncharged.sizeBytes;
     const missingBytes = Math.max(0, last.capacityBytes - fileBytes - freeBytes);
-    const pendingBytes = this.#deletions.reduce((sum, one) => sum + one.pendingBytes, 0);
     // Writes can mask all or part of a rise. The surplus would later hide other programs' writes.
-    const hasRisen = reportedBytes > last.reportedBytes || 2 * missingBytes < pendingBytes;
-    if (hasRisen) this.#settle(Math.max(0, pendingBytes - missingBytes));
-    freeBytes = Math.max(0, freeBytes + Math.min(missingBytes, pendingBytes));
+    this.#settleMasked(this.#pendingBytes - missingBytes);
+    if (reportedBytes > last.reportedBytes) {
+      this.#settle(Math.max(0, this.#pendingBytes - missingBytes));
+    }
+    freeBytes = Math.max(0, freeBytes + Math.min(missingBytes, this.#pendingBytes));
     this.#last = { fileBytes, reportedBytes, capacityBytes: freeBytes + fileBytes };
     return freeBytes;
+  }
+
+  get #pendingBytes(): number {
+    return this.#deletions.reduce((sum, one) => sum + one.pendingBytes, 0);
+  }
+
+  /**
+   * Settles each of the oldest deletions of which at least half is no longer missing. A commit frees
+   * whole deletions, so the rest is what other programs have written in the meantime.
+   */
+  #settleMasked(surplusBytes: number): void {
+    let freedBytes = 0;
+    for (const { pendingBytes } of this.#deletions) {
+      if (2 * (surplusBytes - freedBytes) < pendingBytes) break;
+      freedBytes += pendingBytes;
+    }
+    this.#settle(freedBytes);
   }
 
   /** Compares the files' growth with the fall of the free space. A rise means a commit. */

@@ -10,6 +10,7 @@ import {
   moveBlocker,
   planMoves,
 } from "../../src/partition/mod.ts";
+import { findHarm } from "../../src/partition/optional_steps.ts";
 import { scale } from "../support/scale.ts";
 import { createCluster, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
 
@@ -130,6 +131,26 @@ Deno.test("an optional move is cancelled beside a missing voter, but an operator
     const isCancelled = (move) => listReasons(mustApply(map, move), status).includes("stalled");
     assertEquals(isCancelled(command), !command.remove.includes(replicaId));
     assertEquals([moveBlocker(map, requested, status), isCancelled(requested)], [undefined, false]);
+  }
+});
+
+Deno.test("beside a full disk, a voter with room is replaced only by a proven member that works", () => {
+  const map = { ...join(createCluster(3, 4), 4), level: Level.Progress };
+  const [{ command }] = planMoves(map, ALL_HEALTHY).steps;
+  const entry = map.partitions[command.partition];
+  const toMembers = (ids) => ids.map((id) => map.members.find(({ nodeId }) => nodeId === id));
+  const before = toMembers(entry.replicas.map((ref) => ref.nodeId));
+  const moving = mustApply(map, command);
+  const after = toMembers(intendedVoters(moving.partitions[entry.partition]).map((r) => r.nodeId));
+  for (const voter of before) {
+    for (const doubt of [undefined, "unproven", "recovering"]) {
+      const status = { ...ALL_HEALTHY, full: new Set([voter.nodeId]) };
+      if (doubt) status[doubt] = toSet([4]);
+      const isHarmful = doubt !== undefined && after.includes(voter);
+      assertEquals(listReasons(moving, status).includes("stalled"), isHarmful);
+      // A move that would be cancelled must not begin again.
+      if (isHarmful) assert(findHarm(entry, status, before, after) !== undefined);
+    }
   }
 });
 

@@ -2,7 +2,9 @@
 // optional-steps-do-no-harm). In each scenario, doing nothing would keep every majority.
 
 import { assert, assertEquals } from "@std/assert";
+import { DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { MetaProposals } from "../../../../src/node/routing/meta_proposals.ts";
+import { findNewestMap } from "../../checks/healing.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { launch, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
 
@@ -58,6 +60,27 @@ Deno.test("a new node that crashes in a loop gets no more replicas until it has 
     }
     assertEquals(countReplicas(), count);
     await cluster.until("it has its share", 30_000, () => countReplicas() === 6);
+  });
+});
+
+Deno.test("a node that has just failed replaces no voter beside a disk that is filling up", async () => {
+  await withIdleCluster({ ...OPTIONS, deadAfterMs: 300_000 }, async (cluster) => {
+    const added = launch(cluster, "s1");
+    const findMoving = () => findNewestMap(cluster.nodes).partitions.slice(1).find((p) => p.move);
+    await cluster.until("a move begins", 20_000, () => findMoving() !== undefined);
+    added.crash();
+    const { move, replicas } = findMoving();
+    const kept = replicas.find((ref) => ref.nodeId !== move.removing[0].nodeId);
+    const { name } = findNewestMap(cluster.nodes).members.find((m) => m.nodeId === kept.nodeId);
+    const filling = cluster.nodes.find((node) => node.name === name);
+    filling.limitSpace(0.8 * DISK_FREE_BYTES_MIN);
+    await cluster.run(4000);
+    added.start();
+    await cluster.run(3000);
+    added.crash();
+    filling.breakDisk("full");
+    await cluster.run(4000);
+    assertEquals(await listUnwritable(cluster, cluster.findLeader(0)), []);
   });
 });
 

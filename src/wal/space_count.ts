@@ -8,6 +8,8 @@ export interface ValueAccount {
   /** Size of the files, including the bytes that are still buffered. */
   readonly fileBytes: number;
   readonly bufferedBytes: number;
+  /** Size of the entries that are still in use. Compaction frees the rest. */
+  readonly liveBytes: number;
 }
 
 /** The sizes of a replica's snapshots. */

@@ -31,12 +31,30 @@ export function fitsEviction(space: SpaceLedger): boolean {
     (space.slackBytes >= space.floorBytes || space.isDebtLost);
 }
 
+/**
+ * Returns the free space that a new replica must leave (invariant: disk-reserve). The WAL's space
+ * counts towards the minimum room, as it does for the placement that has chosen this node.
+ */
+export function findReceiverReserveBytes(space: SpaceLedger): number {
+  const { lowBytes, shortBytes } = space.thresholds;
+  return Math.max(shortBytes, lowBytes - space.logFileBytes);
+}
+
 /** Returns whether `count` value files may be compacted at a time. The debt covers only one. */
 export function fitsCompactions(space: SpaceLedger, count: number): boolean {
   const { bufferedValueBytes, cleaningBytes, freeBytes, thresholds } = space;
   const leftBytes = freeBytes - bufferedValueBytes - cleaningBytes -
     (count - 1) * VALUE_FILE_BYTES_MAX;
   return leftBytes >= (count > 1 ? thresholds.lowBytes : thresholds.criticalBytes / 2);
+}
+
+/**
+ * Returns whether a low disk has more dead values than one compaction frees, and the room to compact
+ * them. Waiting then gains space.
+ */
+export function awaitsCompaction(space: SpaceLedger): boolean {
+  return space.roomState !== "ok" && space.deadValueBytes > VALUE_FILE_BYTES_MAX &&
+    space.beyondDebtBytes >= space.thresholds.criticalBytes / 2;
 }
 
 // ------------------------------------------------------------------------------ the WAL's segments

@@ -135,6 +135,27 @@ function measureExcessBytes(
   return bytes;
 }
 
+/**
+ * Returns whether a command stores data in place of cold values. It takes that space at once, but
+ * only a compaction frees the space of the cold values.
+ */
+export function rewritesColdData(command: Command, store: DrainedStore): boolean {
+  if (command.kind === "prepare") return rewritesColdData(command.txn, store);
+  const branches = command.kind === "txn"
+    ? [command.then, command.else]
+    : command.kind === "put"
+    ? [[command]]
+    : [];
+  return branches.some((operations: readonly TxnOperation[]) => {
+    let coldBytes = 0;
+    for (const one of operations) {
+      if (one.kind === "put" || one.kind === "delete") coldBytes += store.coldSizeBytes(one.key);
+    }
+    return coldBytes > 0 &&
+      coldBytes + measureExcessBytes(operations, store, 0) > BOOKKEEPING_SIZE_BYTES_MAX;
+  });
+}
+
 function measureStoredBytes(key: Key, store: DrainedStore): number {
   return store.coldSizeBytes(key) || storedLength(store.get(key)?.value ?? "");
 }

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { checkDiskAdmission } from "../../../src/node/disk/disk_admission.ts";
 import { encodeEnvelope } from "../../../src/store/mod.ts";
+import { DiskThresholds } from "../../../src/wal/disk_state.ts";
 
 const put = (key, sizeBytes) => (
   { kind: "put", key, value: new Uint8Array(sizeBytes), contentType: "" }
@@ -17,17 +18,24 @@ const COMMANDS = {
 
 /** Returns the rejection of each command, which is undefined if it is admitted. */
 function check(
-  { own = "ok", needed = "ok", fitsFlush = true, fitsEviction, isCold },
+  { own = "ok", needed = "ok", fitsFlush = true, fitsEviction, isCold, coldBytes = 0, values },
   commands = COMMANDS,
 ) {
   const store = {
     get: (key) => key === "old" ? { value: "v".repeat(60_000), contentType: "" } : undefined,
-    coldSizeBytes: () => 0,
+    metadata: (key) => store.get(key),
+    coldSizeBytes: (key) => key === "old" ? coldBytes : 0,
     copiesColdValue: ({ kind }) => isCold && ["delete", "txn"].includes(kind),
   };
   const deps = {
     wal: {
-      space: { state: own, roomState: own, slackBytes: Number(fitsEviction), floorBytes: 1 },
+      space: {
+        state: own,
+        roomState: own,
+        slackBytes: Number(fitsEviction),
+        floorBytes: 1,
+        ...values,
+      },
       fitsFlush,
     },
     hosting: { data: () => ({ data: { store } }) },
@@ -81,4 +89,22 @@ Deno.test("a rejection says whose disk is full", () => {
     "the leader's disk is almost full",
     "a follower's disk is almost full",
   ]);
+});
+
+Deno.test("a rewrite of a cold value waits on a short disk only while compaction can free space", () => {
+  const GiB = 2 ** 30;
+  const moving = (sizeBytes) => (
+    { kind: "txn", compares: [], then: [COMMANDS.remove, put("new", sizeBytes)], else: [] }
+  );
+  const commands = { move: moving(20_000), finish: moving(10), remove: COMMANDS.remove };
+  const list = (own, deadValueBytes, beyondDebtBytes, coldBytes = 20_000) => {
+    const values = { deadValueBytes, beyondDebtBytes, thresholds: new DiskThresholds() };
+    return check({ own, fitsEviction: true, coldBytes, values }, commands)
+      .filter(({ rejection }) => rejection).map(({ name }) => name);
+  };
+  assertEquals(list("short", GiB, GiB), ["move"]);
+  assertEquals(list("low", GiB, GiB), []);
+  assertEquals(list("short", 0, GiB), [], "nothing is left to compact");
+  assertEquals(list("short", GiB, 0), [], "no compaction fits");
+  assertEquals(list("short", GiB, GiB, 0), [], "the value is in memory");
 });

@@ -10,7 +10,10 @@ interface DiskReserveDeps {
   readonly space: SpaceLedger;
   /** Whether the node may create value files. */
   readonly spills: boolean;
-  readonly stats: () => Pick<ValueStats, "fileBytes" | "bufferedBytes" | "checkpointBytes">;
+  readonly stats: () => Pick<
+    ValueStats,
+    "fileBytes" | "bufferedBytes" | "liveBytes" | "checkpointBytes"
+  >;
   readonly onReached: () => void;
 }
 

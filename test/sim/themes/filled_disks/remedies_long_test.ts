@@ -31,6 +31,19 @@ const SCENES = {
     { disksMiB: [4, 4, 9], resultBytes: 32_768, drains: true },
     { disksMiB: [4], resultBytes: 3000, valueBytes: 4096 },
   ],
+  "workers that rewrite cold values do not take the space that compaction needs": [
+    {
+      disksMiB: [3, 3, 3],
+      partitions: 4,
+      isTiered: true,
+      valueBytes: 8192,
+      resultBytes: 1,
+      drains: true,
+    },
+  ],
+  "a tiered node receives the replicas for which placement has found room": [
+    { disksMiB: [2.8, 2.8, 2.8], partitions: 4, isTiered: true, addsSmallDisk: true },
+  ],
   "a flood does not take the space that cleaning needs": [
     { disksMiB: [7] },
     { disksMiB: [6], partitions: 4 },

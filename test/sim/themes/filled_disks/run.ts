@@ -77,6 +77,7 @@ class Play {
     if (restarts && !isHogged) await this.#grow();
     this.#armPowerCut();
     await this.#applyRemedy();
+    if (this.#filling.deletesUntilHealthy) await this.#deleteUntilHealthy();
     await this.#await("every partition accepts writes", () => this.#areWritable());
     for (const node of fleet.running) node.onDiskCall = undefined;
     await this.#checkKept();
@@ -268,6 +269,31 @@ class Play {
         return;
       case "replace-disks":
         return await this.#replaceDisks();
+    }
+  }
+
+  /**
+   * Follows the manual's steps for a disk that another program has filled. Nodes that share a disk
+   * are such programs to each other, because their snapshots grow after the data has stopped growing.
+   */
+  async #deleteUntilHealthy(): Promise<void> {
+    const { running, scheduler } = this.#fleet;
+    const recovers = async () => {
+      const endMs = scheduler.nowMs + REMEDY_MS_MAX / 2;
+      while (!await this.#areWritable()) {
+        if (scheduler.nowMs > endMs) return false;
+        await scheduler.runFor(POLL_MS);
+      }
+      return true;
+    };
+    const isCrowdedOut = ({ disk, process }: SimNode) =>
+      Iterator.from(process?.running?.node.hosting.stores() ?? [])
+        .some(([, store]) => store.dataBytes > disk.writableBytes());
+    if (await recovers() || !running.some(isCrowdedOut)) return;
+    for (let part = 1; part < PARTS; part++) {
+      this.#kept = this.#kept.filter((key) => !key.startsWith(`data/${part}/`));
+      await this.#delete(`data/${part}/`);
+      if (await recovers()) return;
     }
   }
 

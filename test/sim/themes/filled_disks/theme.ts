@@ -15,6 +15,8 @@ export interface FillingOptions {
   readonly disksBytes: readonly number[];
   /** Whether these disks are folders of one file system, which has the sum of their sizes. */
   readonly isShared?: boolean;
+  /** Whether the operator deletes more if the other nodes have taken the space for a snapshot. */
+  readonly deletesUntilHealthy?: boolean;
   /** Interval at which the file systems report deleted space as free. By default, that is at once. */
   readonly commitMs?: number;
   /** Space that another program takes for each byte of data. */
@@ -101,7 +103,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
   };
   // A smaller follower may lack the space for the data that it has missed, whatever workers add.
   const resultBytes = isUnequal && nodes > 1 ? 0 : random.stream("workers").pick([0, 200, 3000]);
-  const whole = { ...filling, ...fileSystems, addsSmallDisk, resultBytes };
+  const deletesUntilHealthy = fileSystems.isShared;
+  const whole = { ...filling, ...fileSystems, deletesUntilHealthy, addsSmallDisk, resultBytes };
   const options = withFilling(drawn, partitions, whole);
   return { options, faults: [] };
 }

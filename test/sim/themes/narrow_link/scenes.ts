@@ -1,9 +1,10 @@
 // The scenes of the theme `narrow-link`. Each is compared with what plain TCP would need: the time
 // until the site has all data, the bytes that have crossed, and the latency of small requests.
 
-import { SNAPSHOT_CHUNK_BYTES } from "../../../../src/base/limits.ts";
+import { PEER_BULK_WINDOW_BYTES_MIN, SNAPSHOT_CHUNK_BYTES } from "../../../../src/base/limits.ts";
 import type { DashboardView } from "../../../../src/dashboard/view.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
+import { replicasOf } from "../../world/cluster_state.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { requireThat } from "../../workloads/burst.ts";
 import { playClientScene } from "./client_scene.ts";
@@ -93,12 +94,29 @@ export class Scenes {
     const needsVoter = role === "needed-voter";
     // A read requests the read index, and goes to the leader if the replica turns out to lag.
     const tripCount = Number(needsVoter) + (node !== member ? 0 : method === "GET" ? 2 : 1);
-    const tripMs = roundTripMs + QUEUE_MS_MAX + OVERHEAD.time * scene.valueBytes / this.#toBytes(1);
+    const tripMs = roundTripMs + this.#measureQueueMsMax(scene);
     // A write commits after the earlier entries of its own partition.
     const isQuiet = scene.isOnePartition && truth.groups.length > 2;
     const waitsInLog = needsVoter && method === "PUT" && !isQuiet;
     const backlogMs = waitsInLog ? OVERHEAD.time * 1000 * scene.seconds : 0;
     return HOME_MS_MAX + tripCount * tripMs + backlogMs;
+  }
+
+  /**
+   * Returns the time for which a message may wait on the link. Each leader has a connection of its
+   * own, which may always hold the smallest window and one more value.
+   */
+  #measureQueueMsMax({ isOnePartition, valueBytes }: Scene): number {
+    const { member, nodes } = this.#stage;
+    const leadsData = (node: SimNode) =>
+      replicasOf([node]).some(({ partition, replica }) => partition > 0 && replica.isLeader);
+    const senders = nodes.filter((node) => node !== member && leadsData(node));
+    const windowsBytes = (isOnePartition ? 1 : senders.length) *
+      (PEER_BULK_WINDOW_BYTES_MIN + valueBytes);
+    return Math.max(
+      QUEUE_MS_MAX + OVERHEAD.time * valueBytes / this.#toBytes(1),
+      windowsBytes / this.#toBytes(1),
+    );
   }
 
   /** Requires that `count` values cross about once, and at the link's rate, after `begin`. */

@@ -119,6 +119,10 @@ export class Excuses {
     if (isDamaged && hasFaultyNode && message.startsWith("value-damaged")) {
       return "a damaged value whose sound copy may be on a faulty node";
     }
+    // A peer at this limit declines a repair. The error names the damage, and not the limit.
+    const isDeclined = this.limits.VALUE_REPAIRS_SERVED_MAX !== undefined &&
+      message.includes("Another replica may have it");
+    if (isDamaged && isDeclined) return "a damaged value whose sound copy is behind a shrunk limit";
     // A request that waits on a faulty node may hold its client's whole share of that node's budget.
     const isCrowded = this.limits.RESPONSES_SIZE_BYTES_MAX !== undefined &&
       message.includes("Too many large responses") && hasFaultyNode;

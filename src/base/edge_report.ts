@@ -27,6 +27,21 @@ const OLDER_WORDS: Partial<Record<ReportedProblem, string>> = {
   stopped: "unreachable",
 };
 
+export interface OutboxReport {
+  /** Number of entries that wait for their delivery. */
+  readonly pending: number;
+  /** Age of the oldest of them, or 0. */
+  readonly oldestAgeMs: number;
+  /** Number of rejections that nobody has retried or dropped. Undefined until it is counted. */
+  readonly rejected?: number | undefined;
+  /** Whether the outbox has stored the last submission, and so is neither full nor broken. */
+  readonly accepting: boolean;
+  /** Why the delivery is paused: a word of `outbox_keys.ts`, or an error code of the cluster. */
+  readonly problem?: string | undefined;
+  /** What an order to resume must name. Undefined if the pause takes no order. */
+  readonly incident?: string | undefined;
+}
+
 export interface EdgeReport {
   /** The proxy's `--name`. */
   readonly name: string;
@@ -38,6 +53,7 @@ export interface EdgeReport {
   readonly problem?: ReportedProblem | undefined;
   /** Number of keys in the copy. A proxy or a node of 0.10.0 omits it. */
   readonly keys?: number | undefined;
+  readonly outbox?: OutboxReport | undefined;
 }
 
 /** A report as a node has received it. */
@@ -66,6 +82,9 @@ export interface ForgetResult {
 /** Age above which a report means silence. It is more than two of a proxy's longest polls. */
 export const EDGE_SILENT_MS = 120_000;
 
+/** Age from which pending entries are a backlog, and not merely on their way. */
+const BACKLOG_AGE_MS = 1000;
+
 export function describeEdgeState(edge: HeardEdge): "following" | "silent" | ReportedProblem {
   const isSilent = edge.reportAgeMs > EDGE_SILENT_MS && edge.problem !== "stopped";
   return isSilent ? "silent" : edge.problem ?? "following";
@@ -82,11 +101,35 @@ export function findCopyAgeMs(edge: HeardEdge): number | undefined {
   return edge.ageMs + (isEdgeAbsent(edge) ? edge.reportAgeMs : 0);
 }
 
+/** Returns whether the cluster should hear of an outbox's status before the next regular report. */
+export function isNewsworthy(reported: OutboxReport | undefined, status: OutboxReport): boolean {
+  if (reported === undefined) return false;
+  const isBacklogOver = reported.oldestAgeMs > BACKLOG_AGE_MS && status.pending === 0;
+  const fields = ["rejected", "accepting", "problem", "incident"] as const;
+  return isBacklogOver || fields.some((field) => reported[field] !== status[field]);
+}
+
 export function encodeEdgeReport(report: EdgeReport): string {
-  const { name, version, ageMs, durable, problem, keys } = report;
+  const { name, version, ageMs, durable, problem, keys, outbox } = report;
   const olderWord = problem && OLDER_WORDS[problem];
-  const words = [name, version, ageMs ?? "-", durable ? 1 : 0, olderWord ?? problem ?? "-"];
-  return [...words, keys ?? "-", ...olderWord ? [problem] : []].join(" ");
+  const words = [name, version, ageMs, Number(durable), olderWord ?? problem, keys];
+  if (olderWord || outbox) words.push(problem);
+  if (outbox !== undefined) {
+    const { pending, oldestAgeMs, rejected, accepting, problem, incident } = outbox;
+    words.push(pending, oldestAgeMs, rejected, Number(accepting), problem, incident);
+  }
+  return words.map((word) => word ?? "-").join(" ");
+}
+
+function parseCount(word = ""): number | undefined {
+  return /^\d{1,15}$/.test(word) ? Number(word) : undefined;
+}
+
+function decodeOutboxReport(words: readonly string[]): OutboxReport | undefined {
+  const [pending, oldestAgeMs = 0, rejected] = words.slice(0, 3).map(parseCount);
+  if (pending === undefined) return undefined;
+  const [problem, incident] = words.slice(4).map((word) => /^\w[\w-]{0,31}$/.exec(word)?.[0]);
+  return { pending, oldestAgeMs, rejected, accepting: words[3] !== "0", problem, incident };
 }
 
 function findProblem(word: string | undefined): ReportedProblem | undefined {
@@ -95,21 +138,21 @@ function findProblem(word: string | undefined): ReportedProblem | undefined {
 
 /** Returns undefined if the header is malformed. Later versions may append fields. */
 export function decodeEdgeReport(header: string): EdgeReport | undefined {
-  const [name, version = "", age = "", durable, olderWord, keys = "", problem] = header.split(
-    " ",
-    7,
-  );
+  const words = header.split(" ", 13);
+  const [name, version = "", age = "", durable, olderWord, keys, problem] = words;
   if (
     ![name, version].every((word) => /^[\w.+-]{1,64}$/.test(word)) || !/^(?:-|\d{1,15})$/.test(age)
   ) {
     return undefined;
   }
+  const outbox = decodeOutboxReport(words.slice(7));
   return {
     name,
     version,
     ageMs: age === "-" ? null : Number(age),
     durable: durable === "1",
     problem: findProblem(problem) ?? findProblem(olderWord),
-    keys: /^\d{1,15}$/.test(keys) ? Number(keys) : undefined,
+    keys: parseCount(keys),
+    ...outbox && { outbox },
   };
 }

@@ -8,6 +8,14 @@ export { sleep } from "../sim/drivers/sdk_cluster.ts";
 
 export const JSON_TYPE = { "content-type": "application/json" };
 
+export const SHOP_DEFAULTS = {
+  seed: 1,
+  partitions: 4,
+  roundTripMs: 40,
+  bytesPerSecond: 12.5e6,
+  syncDelayMsMean: 1,
+};
+
 export class Shop extends Stage {
   get nowMs(): number {
     return this.scheduler.nowMs;
@@ -98,14 +106,7 @@ export function shopTest(
   program: (shop: Shop) => Promise<void>,
 ): void {
   Deno.test(name, async () => {
-    const defaults = {
-      seed: 1,
-      partitions: 4,
-      roundTripMs: 40,
-      bytesPerSecond: 12.5e6,
-      syncDelayMsMean: 1,
-    };
-    const shop = new Shop({ ...defaults, ...options });
+    const shop = new Shop({ ...SHOP_DEFAULTS, ...options });
     const failure = await shop.run(() => program(shop));
     assert(failure === undefined, `${failure?.invariant}: ${failure?.message}`);
   });

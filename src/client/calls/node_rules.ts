@@ -71,6 +71,7 @@ export function chooseTarget(deps: NodeRulesDeps, call: Call, inFlight: number):
     return { node: chooseReplica(deps, partition, nowMs, tried, true), forward: true };
   }
   if (partition === undefined) {
+    if (call.request.isForOutbox) return { node: pool.firstSeed, forward: true };
     const node = kind === "once" ? pool.mostReliable(nowMs, tried) : pool.nearest([], nowMs, tried);
     return { node, forward: true };
   }
@@ -151,7 +152,7 @@ export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number)
   const { limiter, mapRefresher, pool, routing } = deps;
   const { node, attempt, sentMs } = open;
   const { partition, kind, maySpread } = attempt?.call.request ?? {};
-  if (kind === "once") return false;
+  if (kind === "once" || attempt?.call.request.isForOutbox) return false;
   const patienceMs = measurePatienceMs(node);
   const needsLeader = partition !== undefined && kind !== "stale";
   const leader = needsLeader ? routing.leaderOf(partition) ?? node : undefined;

@@ -9,7 +9,7 @@ import { rejectUnsupportedHeaders } from "../../http/unsupported_headers.ts";
 import type { EdgePlatform } from "../config.ts";
 import type { Forwarded } from "../home/forwarder.ts";
 
-const BODY_IDLE_MS = 10_000;
+export const BODY_IDLE_MS = 10_000;
 /** Size of the largest body that any route takes. Home applies each route's own limit. */
 const BODY_SIZE_BYTES_MAX = Math.max(BATCH_BODY_SIZE_BYTES_MAX, TXN_BODY_SIZE_BYTES_MAX);
 /** Size of all bodies that wait for the line, beyond which a further write is rejected. */

@@ -62,8 +62,8 @@ function step(scan: JsonScan, lengthBytes: number): boolean {
   }
 }
 
-/** Parses `bytes` in one step. */
-function parseWhole(bytes: Uint8Array, parser?: (text: string) => unknown): unknown {
+/** Parses `bytes` in one step. By default, long numbers keep their digits. */
+export function parseWhole(bytes: Uint8Array, parser?: (text: string) => unknown): unknown {
   const text = decodeUtf8(bytes);
   if (mayBeDeeper(text, JSON_DEPTH_MAX)) step(new JsonScan(bytes, JSON_DEPTH_MAX), bytes.length);
   return parse(text, parser);

@@ -501,6 +501,14 @@ export interface WireEdgesResponse {
       | "incomplete"
       | "stopped";
     keys?: number;
+    outbox?: {
+      pending: number;
+      oldestAgeMs: number;
+      rejected?: number;
+      accepting: boolean;
+      problem?: string;
+      incident?: string;
+    };
     token?: string;
     reportAgeMs: number;
   }[];

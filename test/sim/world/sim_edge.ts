@@ -8,6 +8,7 @@ import {
   type HttpPool,
   type Log,
   NotSentError,
+  type OutboundRequest,
 } from "../../../src/platform/ports.ts";
 import { Incarnation, SimClock } from "./clock.ts";
 import { SimDigest } from "./digest.ts";
@@ -32,7 +33,7 @@ interface EdgeProcess {
 /** Something between the proxy and home. `send` passes the request on, each time that it is called. */
 export type Gateway = (
   send: () => Promise<Response>,
-  request: { readonly url: URL; readonly method: string; readonly headers: Headers },
+  request: Pick<OutboundRequest, "method" | "headers" | "body"> & { readonly url: URL },
 ) => Promise<Response>;
 
 export type EdgeHost =
@@ -45,6 +46,8 @@ export type EdgeHost =
 export class SimEdge {
   config: EdgeConfig;
   readonly disk: SimDisk;
+  /** The disk of `config.outbox`. */
+  outboxDisk: SimDisk;
   /** The fields of every line that the proxy has logged. */
   readonly logged: Record<string, unknown>[] = [];
   /**
@@ -67,18 +70,24 @@ export class SimEdge {
   constructor(host: EdgeHost, config: EdgeConfig) {
     this.#host = host;
     this.config = config;
-    const random = host.random.stream(`disk/${config.name}`);
-    this.disk = new SimDisk({
-      schedule: (delayMs, callback) => void this.#process?.incarnation.schedule(delayMs, callback),
-      nowMs: () => host.scheduler.nowMs,
-      syncDelayMs: () => 0.05 + random.between(0, 2 * host.syncDelayMsMean),
-    });
+    this.disk = this.createDisk("disk");
+    this.outboxDisk = this.createDisk("outbox");
     // The machine's connections outlive its processes for long enough to be reset.
     this.#fetch = createSiteFetch(
       host.network,
       new Incarnation(host.scheduler, config.name),
       host.nodes,
     );
+  }
+
+  createDisk(label: string): SimDisk {
+    const { scheduler, syncDelayMsMean } = this.#host;
+    const random = this.#host.random.stream(`${label}/${this.config.name}`);
+    return new SimDisk({
+      schedule: (delayMs, callback) => void this.#process?.incarnation.schedule(delayMs, callback),
+      nowMs: () => scheduler.nowMs,
+      syncDelayMs: () => 0.05 + random.between(0, 2 * syncDelayMsMean),
+    });
   }
 
   /** The clock of the running process. */
@@ -100,10 +109,12 @@ export class SimEdge {
     ended.catch(() => {});
     const process: EdgeProcess = this.#process = { incarnation, clock, ended };
     incarnation.onUncaught = (cause) => incarnation.isDead || onBug(`uncaught ${cause}`);
+    const outboxDisk = this.outboxDisk.mount();
     const platform: EdgePlatform = {
       clock,
       random: stream,
       disk: this.disk.mount(),
+      openDisk: () => outboxDisk,
       clients: network.forNode(incarnation),
       digest: new SimDigest(),
       log: this.#createLog(incarnation, {}),
@@ -132,12 +143,14 @@ export class SimEdge {
     this.#process = undefined;
     this.reset();
     this.disk.crashProcess();
+    this.outboxDisk.crashProcess();
   }
 
   /** Cuts the power. A random part of the unsynced data survives. */
   powerCut(): void {
     this.crash();
     this.disk.powerCut(this.#host.random.stream(`power/${this.#processCount}`));
+    this.outboxDisk.powerCut(this.#host.random.stream(`outbox-power/${this.#processCount}`));
   }
 
   async stop(): Promise<void> {
@@ -211,7 +224,7 @@ export class SimEdge {
         init.signal.addEventListener("abort", end);
         try {
           const send = () => this.#fetch(url, init);
-          const response = await (this.gateway?.(send, { url, method, headers }) ?? send());
+          const response = await (this.gateway?.(send, { url, method, headers, body }) ?? send());
           if (response.body === null) return (end(), response);
           return new Response(
             response.body.pipeThrough(new TransformStream({ flush: end })),

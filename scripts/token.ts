@@ -2,7 +2,7 @@
 // A token is printed once, and the file stores only its hash.
 
 import "../src/require_deno.ts";
-import { dirname, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { readsAsSubcommand } from "../src/base/slips.ts";
 import { decodeText } from "../src/base/text_encoding.ts";
@@ -15,12 +15,14 @@ const USAGE = `Usage: deno task token [create] NAME [options]
        deno task token remove NAME --file FILE
        deno task token list --file FILE
 
-  --roles LIST      any of read, write, admin            [read,write]
-  --prefix TEXT     allow only keys with this prefix; may be repeated
-  --rate N          limit on the average number of requests per second
-  --concurrency N   limit on concurrent requests
-  --owner NAME      succeed that token, like "rotate NAME SUCCESSOR" but without the role admin
-  --file FILE       add the entry to this token file (created if absent); otherwise print the entry
+  --roles LIST        any of read, write, admin          [read,write]
+  --prefix TEXT       allow only keys with this prefix; may be repeated
+  --read-prefix TEXT  with --prefix, also allow reading keys with this prefix; may be repeated
+  --rate N            limit on the average number of requests per second
+  --concurrency N     limit on concurrent requests
+  --owner NAME        succeed that token, like "rotate NAME SUCCESSOR" but without the role admin
+  --file FILE         add the entry to this token file (created if absent) instead of printing it;
+                      may be repeated, to change one token in several files
 
 A rotation keeps the idempotency keys, the sessions, and every right and limit that no option
 changes. With a SUCCESSOR, the old token works until it is removed. Without one, it ends at once.
@@ -40,8 +42,15 @@ interface Entry {
   readonly sha256?: string;
   readonly roles?: readonly string[];
   readonly prefixes?: readonly string[];
+  readonly readPrefixes?: readonly string[];
   readonly requestsPerSecond?: number;
   readonly concurrency?: number;
+}
+
+/** A token file with its entries. */
+interface Table {
+  readonly file: string;
+  readonly entries: readonly Entry[];
 }
 
 /** The fields of an entry that the options set. */
@@ -50,11 +59,13 @@ type Settings = Omit<Entry, "name" | "sha256">;
 /** Least and greatest number of token names that each command takes. */
 const NAME_COUNTS = { create: [1, 1], rotate: [1, 2], remove: [1, 1], list: [0, 0] } as const;
 
+const REPEATABLE_OPTIONS = ["prefix", "read-prefix", "file"];
+
 interface Options {
   readonly command: keyof typeof NAME_COUNTS;
   readonly names: readonly string[];
   readonly settings: Settings;
-  readonly file: string | undefined;
+  readonly files: readonly string[];
 }
 
 /** Runs the command, prints its result, and returns the exit code. */
@@ -85,26 +96,31 @@ function readOptions(args: string[]): Options | undefined {
     options: {
       roles: text,
       prefix: { ...text, multiple: true },
+      "read-prefix": { ...text, multiple: true },
       owner: text,
       rate: text,
       concurrency: text,
-      file: text,
+      file: { ...text, multiple: true },
       help: { type: "boolean" },
     },
   });
   if (values.help) return undefined;
   // The parser keeps an option's last value, which may grant more than the first one.
   const given = words.flatMap((word) => word.kind === "option" ? word.name : []);
-  const repeated = given.find((name, i) => name !== "prefix" && given.indexOf(name) < i);
+  const repeated = given.find((name, i) =>
+    !REPEATABLE_OPTIONS.includes(name) && given.indexOf(name) < i
+  );
   if (repeated !== undefined) {
     const advice = repeated === "roles" ? ": list them with commas, as in --roles read,write" : "";
     throw new UsageError(`--${repeated} must be given only once${advice}`);
   }
-  const { roles, prefix, owner, rate, concurrency, file } = values;
+  const { roles, prefix, "read-prefix": readPrefixes, owner, rate, concurrency } = values;
+  const files = listDistinctFiles(values.file ?? []);
   const settings: Settings = {
     ...owner !== undefined && { owner },
     ...roles !== undefined && { roles: roles.split(",") },
     ...prefix !== undefined && { prefixes: prefix },
+    ...readPrefixes !== undefined && { readPrefixes },
     ...rate !== undefined && { requestsPerSecond: Number(rate) },
     ...concurrency !== undefined && { concurrency: Number(concurrency) },
   };
@@ -126,29 +142,56 @@ function readOptions(args: string[]): Options | undefined {
     const count = ["no token name", "exactly one token name", "one or two token names"][max];
     throw new UsageError(`specify ${count}`);
   }
-  if (command !== "create" && file === undefined) throw new UsageError(`${command} needs --file`);
+  if (command !== "create" && files.length === 0) throw new UsageError(`${command} needs --file`);
   if (command === "remove" && hasSettings) throw new UsageError("remove takes only --file");
-  return { command, names, settings, file };
+  return { command, names, settings, files };
 }
 
-/** Runs a command, and returns the lines to print. */
-async function run({ command, names, settings, file }: Options): Promise<string[]> {
-  const entries = file === undefined ? [] : readEntries(file, command === "create");
-  if (command === "list") return entries.map(describe);
-  const named = entries.find((entry) => isSameName(entry.name, names[0]));
-  if (command !== "create" && named === undefined) {
-    throw new UsageError(`${file} has no token named ${names[0]}`);
+/** Returns one path for each file, however often and through whichever folder it is named. */
+function listDistinctFiles(paths: readonly string[]): string[] {
+  const locate = (path: string) => join(Deno.realPathSync(dirname(path)), basename(path));
+  return [...new Map(paths.map((path) => [locate(path), path])).values()];
+}
+
+/** Runs a command, and returns the lines to print. No file changes unless all of them allow it. */
+async function run(options: Options): Promise<string[]> {
+  const { command, names: [name], files } = options;
+  const tables = files.map((file) => ({ file, entries: readEntries(file, command === "create") }));
+  if (command === "list") {
+    return tables.flatMap(({ file, entries }) =>
+      entries.map((entry) => files.length > 1 ? `${file}\t${describe(entry)}` : describe(entry))
+    );
   }
-  const name = names.at(-1)!;
-  const others = entries.filter((entry) => !isSameName(entry.name, name));
+  const lacking = tables.find(({ entries }) => findEntry(entries, name) === undefined);
+  if (command !== "create" && lacking !== undefined) {
+    throw new UsageError(`${lacking.file} has no token named ${name}`);
+  }
   if (command === "remove") {
-    writeEntries(file!, others);
-    console.error(`removed from ${file}`);
+    writeTables(tables.map(({ file, entries }) => ({ file, entries: omitEntry(entries, name) })));
+    for (const file of files) console.error(`removed from ${file}`);
     return [];
   }
+  const { token, sha256 } = await generateToken();
+  if (files.length === 0) console.error(JSON.stringify(buildEntry(options, sha256), null, 2));
+  const updated = tables.map((table) => {
+    const entry = buildEntry(options, sha256, table);
+    return { file: table.file, entries: [...omitEntry(table.entries, entry.name), entry] };
+  });
+  writeTables(updated);
+  for (const { file, entries } of updated) {
+    console.error(`added to ${file}: ${describe(entries.at(-1)!).replaceAll("\t", " ")}`);
+  }
+  return [token];
+}
+
+/** Returns a new token's entry for one file, from whose entries it inherits. */
+function buildEntry({ command, names, settings }: Options, sha256: string, table?: Table): Entry {
+  const { file, entries = [] } = table ?? {};
+  const named = findEntry(entries, names[0]);
+  const name = names.at(-1)!;
   const predecessor = command === "rotate" ? named : findOwner(entries, settings.owner);
   const owner = predecessor?.owner ?? predecessor?.name ?? settings.owner;
-  const existing = entries.find((entry) => isSameName(entry.name, name));
+  const existing = findEntry(entries, name);
   if (command === "rotate" && existing && !isSameName(existing.owner ?? existing.name, owner)) {
     throw new UsageError(`${file} already has an unrelated token named ${name}`);
   }
@@ -157,26 +200,38 @@ async function run({ command, names, settings, file }: Options): Promise<string[
   if (isOwnerUnknown && file !== undefined) {
     throw new UsageError(`--owner: ${file} has no token named ${settings.owner}`);
   }
-  const { token, sha256 } = await generateToken();
+  // `--prefix` can make an inherited read-only prefix writable.
+  const readOnly = predecessor?.readPrefixes?.filter((prefix) =>
+    !isWithin(prefix, settings.prefixes ?? [])
+  );
   const entry: Entry = {
     ...predecessor,
     roles: inheritRoles(command, predecessor),
+    readPrefixes: readOnly?.length ? readOnly : undefined,
     ...settings,
     name,
     owner: owner === name ? undefined : owner,
     sha256,
   };
   if (entry.roles?.length === 0) throw new UsageError("admin is not inherited: specify --roles");
+  if (entry.readPrefixes !== undefined && entry.prefixes === undefined) {
+    throw new UsageError(
+      "--read-prefix needs --prefix. For a token that only reads, use --roles read with --prefix",
+    );
+  }
   TokenTable.parse(JSON.stringify({ tokens: [entry] }));
   if (existing !== undefined && !(command === "rotate" && existing === named)) {
     checkReplacement(existing, entry, command);
   }
-  if (file === undefined) console.error(JSON.stringify(entry, null, 2));
-  else {
-    writeEntries(file, [...others, entry]);
-    console.error(`added to ${file}: ${describe(entry).replaceAll("\t", " ")}`);
-  }
-  return [token];
+  return entry;
+}
+
+function findEntry(entries: readonly Entry[], name: string | undefined): Entry | undefined {
+  return entries.find((entry) => isSameName(entry.name, name));
+}
+
+function omitEntry(entries: readonly Entry[], name: string): Entry[] {
+  return entries.filter((entry) => !isSameName(entry.name, name));
 }
 
 /** Returns the roles of a new token without `--roles`. Only a rotation passes on `admin`. */
@@ -199,12 +254,19 @@ function checkReplacement(existing: Entry, entry: Entry, command: Options["comma
 
 /** Returns whether a token has any role, key or capacity that `other` lacks. */
 function isWider(entry: Entry, other: Entry): boolean {
-  const { roles = [], prefixes = [""] } = entry;
+  const { roles = [], prefixes = [""], readPrefixes = [] } = entry;
+  const writable = other.prefixes ?? [""];
+  const readable = [...writable, ...other.readPrefixes ?? []];
   const exceeds = (limit = Infinity, otherLimit = Infinity) => limit > otherLimit;
   return roles.some((role) => !other.roles?.includes(role)) ||
-    prefixes.some((prefix) => !(other.prefixes ?? [""]).some((own) => prefix.startsWith(own))) ||
+    prefixes.some((prefix) => !isWithin(prefix, writable)) ||
+    readPrefixes.some((prefix) => !isWithin(prefix, readable)) ||
     exceeds(entry.requestsPerSecond, other.requestsPerSecond) ||
     exceeds(entry.concurrency, other.concurrency);
+}
+
+function isWithin(prefix: string, others: readonly string[]): boolean {
+  return others.some((other) => prefix.startsWith(other));
 }
 
 /** Compares names as a node does: accented letters have several Unicode representations. */
@@ -214,16 +276,18 @@ function isSameName(name: string | undefined, other: string | undefined): boolea
 
 /** Returns the token that `--owner` names or, once that is removed, its latest successor. */
 function findOwner(entries: readonly Entry[], owner: string | undefined): Entry | undefined {
-  return entries.find((entry) => isSameName(entry.name, owner)) ??
+  return findEntry(entries, owner) ??
     entries.findLast((entry) => isSameName(entry.owner, owner));
 }
 
 /** Returns an entry's name, rights and limits, separated by tabs. */
-function describe({ name, owner, roles, prefixes, requestsPerSecond, concurrency }: Entry): string {
+function describe(entry: Entry): string {
+  const { name, owner, roles, prefixes, readPrefixes, requestsPerSecond, concurrency } = entry;
   return [
     name,
     `roles=${roles}`,
     `prefixes=${prefixes === undefined ? "all" : JSON.stringify(prefixes)}`,
+    ...readPrefixes === undefined ? [] : [`readPrefixes=${JSON.stringify(readPrefixes)}`],
     `rate=${requestsPerSecond ?? "unlimited"}`,
     `concurrency=${concurrency ?? "unlimited"}`,
     `owner=${owner ?? name}`,
@@ -252,19 +316,22 @@ function readEntries(file: string, mayBeAbsent: boolean): Entry[] {
   }
 }
 
-function writeEntries(file: string, tokens: readonly Entry[]): void {
-  const text = JSON.stringify({ tokens }, null, 2);
-  TokenTable.parse(text);
-  // Write and rename, so that a node never reads a partial file.
-  const next = `${file}.new`;
-  Deno.writeTextFileSync(next, `${text}\n`, { mode: 0o600 });
+/** Writes all files aside and then renames them, so that a node never reads a partial file. */
+function writeTables(tables: readonly Table[]): void {
+  const staged: string[] = [];
   try {
-    keepOwner(file, next);
+    for (const { file, entries } of tables) {
+      const text = JSON.stringify({ tokens: entries }, null, 2);
+      TokenTable.parse(text);
+      Deno.writeTextFileSync(`${file}.new`, `${text}\n`, { mode: 0o600 });
+      staged.push(file);
+      keepOwner(file, `${file}.new`);
+    }
   } catch (cause) {
-    Deno.removeSync(next);
+    for (const file of staged) Deno.removeSync(`${file}.new`);
     throw cause;
   }
-  Deno.renameSync(next, file);
+  for (const file of staged) Deno.renameSync(`${file}.new`, file);
 }
 
 /**

@@ -130,3 +130,53 @@ Deno.test("tokens are listed and removed, and a rotation keeps every right and l
     Deno.removeSync(dir, { recursive: true });
   }
 });
+
+Deno.test("a token with read-only prefixes changes in all of its files or in none", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-token-" });
+  const run = (words) => shell(`cd '${dir}' && TOKEN ${words}`);
+  const both = "--file home.json --file site.json";
+  const texts = () => ["home", "site"].map((name) => Deno.readTextFileSync(`${dir}/${name}.json`));
+  const find = ({ out }) =>
+    texts().map((text) => TokenTable.parse(text).find(`Bearer ${out.trim()}`, new NodeDigest()));
+  try {
+    await run("ops --file home.json");
+    const created = await run(
+      `till --prefix sales/ --read-prefix a/ --read-prefix é ${both} --file ./site.json`,
+    );
+    assertEquals(find(created).map(({ readPrefixes }) => readPrefixes), [
+      ["a/", "\xc3\xa9"],
+      ["a/", "\xc3\xa9"],
+    ]);
+    const { out } = await run(`list ${both}`);
+    assertEquals(out.match(/^\S+\t\S+/gm), [
+      "home.json\tops",
+      "home.json\ttill",
+      "site.json\ttill",
+    ]);
+    assertMatch(out, /\treadPrefixes=\["a\/","é"\]\t/);
+
+    const before = texts();
+    Deno.mkdirSync(`${dir}/blocked.json.new`);
+    for (
+      const [words, message] of [
+        [`till --prefix sales/ --read-prefix b/ ${both}`, /exists with other rights/],
+        [`till --prefix sales/ --prefix a/ ${both}`, /exists with other rights/],
+        [`kiosk --read-prefix a/ ${both}`, /--read-prefix needs --prefix/],
+        [`rotate till --roles write ${both}`, /needs the role read/],
+        [`remove ops ${both}`, /site.json has no token named ops/],
+        [`kiosk ${both} --file blocked.json`, /blocked.json.new/],
+      ]
+    ) assertMatch((await run(words)).err.split("\n")[0], message);
+    assertEquals([texts(), [...Deno.readDirSync(dir)].length], [before, 3]);
+
+    const rotated = await run(`rotate till --prefix sales/ --prefix a/ ${both}`);
+    assertEquals(find(rotated).map(({ readPrefixes }) => readPrefixes), [
+      ["\xc3\xa9"],
+      ["\xc3\xa9"],
+    ]);
+    await run(`remove till ${both}`);
+    assertEquals([...find(created), ...find(rotated)].filter(Boolean), []);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});

@@ -1,7 +1,7 @@
 // Authentication and authorization of Redis commands. A token's roles, key prefixes and limits
 // apply as they do in the HTTP API.
 
-import { allowsKey, covers, type Principal, type Role } from "../auth/mod.ts";
+import { allowsKey, allowsRead, covers, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
 import { encodeUserName } from "./access.ts";
 import type { Client } from "./client.ts";
@@ -138,12 +138,21 @@ export function checkRights(
       `NOPERM this user has no permissions to run the '${command.name}' command`,
     );
   }
-  checkKeys(principal, extractKeys(command, words));
+  const keys = extractKeys(command, words);
+  checkKeys(principal, keys, command.flags.includes("write") ? command.sources : "all");
 }
 
-/** Throws `CommandError` if any key is outside the principal's prefixes. */
-export function checkKeys(principal: Principal, keys: readonly Key[]): void {
-  if (keys.every((key) => allowsKey(principal, key))) return;
+/**
+ * Throws `CommandError` if any key is outside the principal's prefixes. The `sources` are only
+ * read, so they may also lie within its read-only prefixes.
+ */
+export function checkKeys(
+  principal: Principal,
+  keys: readonly Key[],
+  sources: Command["sources"] | "all",
+): void {
+  const isSource = (i: number) => sources === "all" || sources === (i === 0 ? "first" : "rest");
+  if (keys.every((key, i) => (isSource(i) ? allowsRead : allowsKey)(principal, key))) return;
   throw new CommandError(
     "NOPERM this user has no permissions to access one of the keys used as arguments",
   );

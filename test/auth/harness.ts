@@ -17,7 +17,10 @@ import { SeededRandom } from "../sim/world/random.ts";
 import { PACKED_HEADERS } from "../support/packed_puts.ts";
 
 /** Entries of a token file by name. The secret of a token is its name. */
-export type Tokens = Record<string, { roles: string[]; prefixes?: string[] }>;
+export type Tokens = Record<
+  string,
+  { roles: string[]; prefixes?: string[]; readPrefixes?: string[] }
+>;
 
 export const RW = ["read", "write"];
 export const OWNER: Tokens = { owner: { roles: ["read", "write", "admin"] } };
@@ -120,8 +123,8 @@ export class GuardedNode implements AsyncDisposable {
     }
   }
 
-  /** Describes every record, with its revision. */
-  async dump(): Promise<string> {
+  /** Describes every record, with its revision, except those under `ignoredPrefix`. */
+  async dump(ignoredPrefix?: string): Promise<string> {
     const { node } = this.redis;
     const query = {
       ...INDEX_ONLY_QUERY,
@@ -133,7 +136,8 @@ export class GuardedNode implements AsyncDisposable {
     const pages = await Promise.all(
       node.dataPartitions().map((one) => node.scanPage(one, query, undefined, options)),
     );
-    return JSON.stringify(pages.map((page) => page.ok ? page.records : page));
+    const isKept = ({ key }) => ignoredPrefix === undefined || !key.startsWith(ignoredPrefix);
+    return JSON.stringify(pages.map((page) => page.ok ? page.records.filter(isKept) : page));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -10,6 +10,11 @@ import { packPuts } from "../support/packed_puts.ts";
 
 const TOKENS = {
   foreign: { roles: RW, prefixes: ["{v}own/", "own/", "{deno/own}", "{lock/own}"] },
+  viewer: {
+    roles: RW,
+    prefixes: ["{v}own/", "own/"],
+    readPrefixes: ["{v}", "v", "far", "{deno/v}"],
+  },
   reader: { roles: ["read"] },
   writer: { roles: ["write"] },
   admin: { roles: ["admin"] },
@@ -73,6 +78,7 @@ const WITH_KEYS: readonly Case[] = [
   ["POST", "/txn", { snapshot: "$MOMENT", then: [{ op: "get", key }] }],
   ["POST", "/txn", { if: [{ key, op: "=", value: "guess" }] }],
   ["POST", "/txn", { if: [{ prefix: "{v}", exists: true }] }],
+  ["POST", "/txn", { if: [{ key, lease: LEASE }] }],
   ["POST", "/txn", { then: [{ op: "get", key }, { op: "get", key: "far" }] }],
   ["POST", "/txn", {
     then: [{ op: "delete", key: "{v}SECRET-name" }, { op: "delete", key: "far" }],
@@ -238,6 +244,40 @@ for (const skipsAdmission of [false, true]) {
       }
     }
     assertEquals(faults, []);
+  });
+
+  Deno.test(`a read-only prefix allows reads of its keys and nothing else${suffix}`, async () => {
+    await using world = await openWorld();
+    const before = await world.state();
+    const allowed = [];
+    for (const request of WITH_KEYS.filter(([, target]) => !target.includes("$STREAM"))) {
+      const { status, text } = await world.send("viewer", request, skipsAdmission);
+      assert(
+        status < 300 || status === 403 || text.includes("moment"),
+        `${describe(request)}: ${text}`,
+      );
+      if (status < 300) allowed.push(describe(request).trim());
+      assertEquals(await world.state(), before, describe(request));
+    }
+    const get = JSON.stringify({ op: "get", key });
+    assertEquals(allowed, [
+      `GET ${KEY_PATH}`,
+      `GET ${KEY_PATH}?consistency=stale`,
+      `HEAD ${KEY_PATH}`,
+      `GET /keys?prefix=${PREFIX}&moment=new`,
+      `GET /watch?prefix=${PREFIX}`,
+      `GET /watch?key=${PREFIX}k&after=$CURSOR`,
+      `POST /txn {"then":[${get}]}`,
+      `POST /txn {"if":[{"key":"{v}own/x","exists":true}],"else":[${get}]}`,
+      `POST /txn {"snapshot":"$MOMENT","then":[${get}]}`,
+      'POST /txn {"if":[{"key":"{v}k","op":"=","value":"guess"}]}',
+      'POST /txn {"if":[{"prefix":"{v}","exists":true}]}',
+      `POST /txn {"then":[${get},{"op":"get","key":"far"}]}`,
+      `POST /batch {"operations":[${get},{"op":"get","key":"{v}n"}]}`,
+      `POST /calls {"calls":[["GET","${KEY_PATH}",100]]}`,
+      "POST /kv/v/snapshot_read",
+      "POST /kv/v/watch",
+    ]);
   });
 
   Deno.test(`a token without the write role changes nothing${suffix}`, async () => {

@@ -13,6 +13,8 @@ import { CASES, SCRIPT, SEED } from "./redis_cases.ts";
 
 const TOKENS = {
   foreign: { roles: [...RW, "admin"], prefixes: ["own/"] },
+  viewer: { roles: RW, prefixes: ["own/"], readPrefixes: ["v/", "far", "redis-select-3/"] },
+  editor: { roles: RW, prefixes: ["own/", "v/", "far", "redis-select-3/"] },
   reader: { roles: ["read"] },
   writer: { roles: ["write"] },
   admin: { roles: ["admin"] },
@@ -27,6 +29,9 @@ const PAYLOAD = (() => {
   );
 })();
 const ALL_CASES = Object.values(CASES).flat();
+
+/** The cases of write commands that only read their keys under `v/`. */
+const READS_SOURCES = /^(copy|sort|bitop|pfmerge|[szg]\w+store|georadiusbymember|georadius v\/)/;
 
 /** The ways in which a client can execute a command. */
 const CONTEXTS: Record<string, (args: string[]) => string[][]> = {
@@ -92,9 +97,11 @@ async function openWorld({ isEmpty = false } = {}) {
     );
   };
   /** Describes the records and the owner's other connection. */
-  const state = async () => {
+  const state = async (ignoredPrefix?: string) => {
     const { endWait } = [...node.redis.door.clients()].find((one) => String(one.id) === id) ?? {};
-    return `${await node.dump()} blocked=${endWait !== undefined} pushes=${victim.pushes.length}`;
+    return `${await node.dump(ignoredPrefix)} blocked=${
+      endWait !== undefined
+    } pushes=${victim.pushes.length}`;
   };
   return { node, send, state, [Symbol.asyncDispose]: () => node[Symbol.asyncDispose]() };
 }
@@ -153,6 +160,18 @@ for (const isForgetful of [false, true]) {
     assertEquals(faults, []);
   });
 
+  Deno.test(`a token changes no key that it may only read${suffix}`, async () => {
+    await using world = await openWorld();
+    if (isForgetful) forgetDeclarations(world.node);
+    const before = await world.state("own/");
+    for (const request of cases) {
+      for (const context of Object.keys(CONTEXTS)) {
+        await world.send("viewer", request, context);
+        assertEquals(await world.state("own/"), before, `${context}: ${request}`);
+      }
+    }
+  });
+
   Deno.test(`a token without the write role changes nothing${suffix}`, async () => {
     await using world = await openWorld();
     if (isForgetful) forgetDeclarations(world.node);
@@ -165,6 +184,27 @@ for (const isForgetful of [false, true]) {
     }
   });
 }
+
+Deno.test("a read-only prefix allows exactly the commands that change none of its keys", async () => {
+  await using world = await openWorld();
+  const faults = [];
+  for (const request of [...CASES.withKeys, ...CASES.withoutKeys]) {
+    const { command } = COMMAND_TABLE.find(request.split(" "));
+    const isRefused = command.flags.includes("write") && !READS_SOURCES.test(request) ||
+      /publish|getset|db 3/.test(request);
+    for (const context of Object.keys(CONTEXTS)) {
+      const seen = await world.send("viewer", request, context);
+      const isAsExpected = isRefused
+        ? /NOPERM|not allowed/.test(seen)
+        : READS_SOURCES.test(request) ||
+            /rand(member|field)|client list|xinfo|xpending|scan 0 count/.test(request)
+        ? !seen.includes("NOPERM")
+        : seen === await world.send("editor", request, context);
+      if (!isAsExpected) faults.push(`${context}: ${request}: ${seen}`);
+    }
+  }
+  assertEquals(faults, []);
+});
 
 Deno.test("a token without the read role receives no data", async () => {
   const faults = [];
@@ -190,6 +230,11 @@ Deno.test("no command makes a token receive later changes or messages that it ma
     const request of ["psubscribe __key*", "client tracking on bcast prefix v/", "psubscribe *"]
   ) {
     assertEquals((await world.send("reader", request, "direct", true)).includes("SECRET"), true);
+  }
+  for (
+    const request of ["psubscribe __key*", "client tracking on bcast prefix v/", "psubscribe v/*"]
+  ) {
+    assertEquals((await world.send("viewer", request, "direct", true)).includes("SECRET"), true);
   }
   const faults = [];
   for (const token of ["foreign", "writer"]) {

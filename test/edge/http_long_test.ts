@@ -477,6 +477,35 @@ shopTest("before a home without tokens, packed puts stay within a local token's 
   assertEquals([await post("{t}in-a"), await post("{t}in-a", "{t}out")], [200, 403]);
 });
 
+shopTest("a local token's read-only prefix is read from the copy, and never written or reserved", {
+  config: { access: simPolicy() },
+}, async (shop) => {
+  using _ = { [Symbol.dispose]: resetTokens };
+  setToken("till", { roles: ["read", "write"], prefixes: ["sales/"], readPrefixes: ["prices/"] });
+  await shop.put("prices/tea", "3");
+  await shop.open();
+  const headers = bearer("till");
+  const transact = async (document: object) =>
+    (await shop.atShop("/txn", {
+      method: "POST",
+      body: JSON.stringify(document),
+      headers: { ...headers, ...JSON_TYPE },
+    })).status;
+  const get = { op: "get", key: "prices/tea" };
+  assertEquals((await shop.atShop("/key/prices/tea", { ...PUT, headers })).status, 403);
+  assertEquals(await transact({ then: [get, { op: "put", key: "sales/1", value: "3" }] }), 200);
+  assertEquals(await transact({ then: [{ op: "delete", key: "prices/tea" }] }), 403);
+  assertEquals(await transact({ then: [get], reserve: [{ key: "prices/tea" }] }), 403);
+  assertEquals(await transact({ then: [get], reserve: [{ key: "sales/2" }] }), 200);
+  shop.setCut(true);
+  for (
+    const path of ["/key/prices/tea?consistency=stale", "/keys?prefix=prices/&consistency=stale"]
+  ) {
+    assertEquals((await shop.atShop(path, { headers })).status, 200, path);
+  }
+  assertMatch((await shop.atShop("/cluster", { headers })).text, /prices\//);
+});
+
 const STALE = { consistency: "stale" } as const;
 
 for (

@@ -126,6 +126,11 @@ shopTest("a local token's prefixes apply, until it is removed", {
   );
   setToken("till", undefined);
   assertEquals(await firstWords("EXEC; GET p:a"), "NOAUTH NOAUTH");
+  setToken("till", { roles: ["read", "write"], prefixes: ["q:"], readPrefixes: ["p:b"] });
+  assertEquals(
+    await firstWords("RESET; AUTH till; GET p:a; GET p:b; SCAN 0"),
+    "RESET OK NOPERM x 0,p:b",
+  );
 });
 
 shopTest(

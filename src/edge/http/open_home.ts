@@ -37,7 +37,13 @@ export function authorizeForOpenHome(
     ? missingRole(principal, ["read", "write"])
     : undefined;
   if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
-  return "document" in route ? authorizeBody(route, parseJson(body), principal) : undefined;
+  if (!("document" in route)) return undefined;
+  const document = parseJson(body);
+  const denial = authorizeBody(route, document, principal);
+  const { reserve } = (document ?? {}) as { readonly reserve?: unknown };
+  if (denial !== undefined || reserve === undefined) return denial;
+  // Home would not skip the keys that the principal may only read, and so would hold up their writers.
+  return authorizeBody(route, { reserve }, { ...principal, readPrefixes: undefined });
 }
 
 function parseJson(body: Uint8Array | undefined): unknown {

@@ -134,8 +134,15 @@ function parseEntry(token: unknown, i: number): Entry {
     if (!isNonEmptyStrings(readPrefixes)) {
       return fail("readPrefixes: must be a non-empty array of non-empty strings");
     }
-    if (prefixes === undefined) fail('readPrefixes: needs "prefixes", or every key is writable');
+    if (prefixes === undefined) {
+      return fail('readPrefixes: needs "prefixes", or every key is writable');
+    }
     if (!roles.includes("read")) fail("readPrefixes: needs the role read");
+    // Its author would take such a prefix for an exception to the writable one.
+    const writable = readPrefixes.find((read) => prefixes.some((own) => read.startsWith(own)));
+    if (writable !== undefined) {
+      fail(`readPrefixes: ${JSON.stringify(writable)} lies within a prefix that is writable`);
+    }
   }
   for (const [field, value] of Object.entries({ requestsPerSecond, concurrency })) {
     if (value !== undefined && !(typeof value === "number" && value > 0)) {

@@ -2,7 +2,7 @@
 // not listed as replicas, because clients would send commands to them. See also
 // `cluster/lent_slots.ts`.
 
-import { allowedParts } from "../../auth/mod.ts";
+import { allowedParts, widenForRead } from "../../auth/mod.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
@@ -109,7 +109,7 @@ async function keysIn(
   }
   const service = context.scopes.serviceFor(client);
   const options = context.dispatcher.optionsFor(client);
-  for (const range of allowedParts(client.principal, { start: "", end: undefined })) {
+  for (const range of allowedParts(widenForRead(client.principal), { start: "", end: undefined })) {
     let query: PageQuery | undefined = {
       ...range,
       reverse: false,

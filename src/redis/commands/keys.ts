@@ -121,6 +121,7 @@ function copyIn(database: number): Command {
     summary: "Copies the value of a key to another key.",
     keys: TWO_KEYS,
     keysOf: (words) => copyKeys(words, database),
+    sources: "first",
     inDatabase: copyIn,
     reveals: () => true,
     readModifyWrite: (call) => copy(call, database),

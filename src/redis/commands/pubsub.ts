@@ -2,7 +2,7 @@
 // messages, and not as ordinary replies.
 
 import { allowsKey } from "../../auth/mod.ts";
-import { maySubscribe, ownsName } from "../push/channel_access.ts";
+import { mayKnowName, maySubscribe } from "../push/channel_access.ts";
 import type { Message } from "../push/publication.ts";
 import type { Client, SubscriptionKind } from "../client.ts";
 import { rejectIfCutOff } from "../cut_off.ts";
@@ -17,7 +17,7 @@ import type { SubscriberCensus } from "../cluster/subscriber_census.ts";
 const NO_PERMISSION =
   "NOPERM this user has no permissions to access one of the channels used as arguments";
 
-/** Throws CommandError if the channel is outside the client's prefixes. */
+/** Throws CommandError if the channel is outside the prefixes that the client may write. */
 function checkPublisher({ principal }: Client, channel: string): void {
   if (principal !== undefined && !allowsKey(principal, channel)) {
     throw new CommandError(NO_PERMISSION);
@@ -93,7 +93,9 @@ function chooseNodes({ client, context }: Call): SubscriberCensus["ask"] | undef
 async function visibleNames(call: Call, how: SubscriptionKind): Promise<string[]> {
   const { client, context } = call;
   return (await context.channels.names(how, chooseNodes(call)))
-    .filter((name) => ownsName(client.principal, how === "pattern" ? literalPrefix(name) : name));
+    .filter((name) =>
+      mayKnowName(client.principal, how === "pattern" ? literalPrefix(name) : name)
+    );
 }
 
 function channelsNamed(how: SubscriptionKind): (call: Call) => Promise<Reply> {
@@ -107,7 +109,7 @@ function counts(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async (call) => {
     const { client, context, words: [, ...names] } = call;
     const found = await context.channels.counts(how, names, chooseNodes(call));
-    return names.flatMap((name, i) => [name, ownsName(client.principal, name) ? found[i] : 0]);
+    return names.flatMap((name, i) => [name, mayKnowName(client.principal, name) ? found[i] : 0]);
   };
 }
 

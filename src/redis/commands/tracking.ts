@@ -1,6 +1,6 @@
 // Commands for client-side caching: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
-import { allowsKey } from "../../auth/mod.ts";
+import { allowsRead } from "../../auth/mod.ts";
 import type { TrackingOptions } from "../client.ts";
 import { findRedirectId } from "../client_directory.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
@@ -106,7 +106,7 @@ function addPrefix(
   }
   if (
     principal !== undefined &&
-    ![prefix, prefixOfDatabase(database) + prefix].some((key) => allowsKey(principal, key))
+    ![prefix, prefixOfDatabase(database) + prefix].some((key) => allowsRead(principal, key))
   ) {
     throw new CommandError(
       "NOPERM this user has no permissions to access one of the keys used as arguments",

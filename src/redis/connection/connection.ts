@@ -14,7 +14,7 @@ import {
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SIZE_BYTES_MAX,
 } from "../../base/limits.ts";
-import { allowsKey } from "../../auth/mod.ts";
+import { allowsRead } from "../../auth/mod.ts";
 import type { AdmissionGate } from "../../node/admission/gate.ts";
 import { type CoarseClock, getCoarseClock } from "../../node/coarse_clock.ts";
 import type { Address, Connection, Log } from "../../platform/ports.ts";
@@ -272,7 +272,7 @@ export class ClientConnection implements ConnectionHandle {
       for (const word of words.slice(1, PEEKED_COUNT)) {
         const key = prefixOfDatabase(database) + word;
         // A wait must not reveal the size of a key that the token cannot read.
-        if (access.requiresAuth() && !(principal && allowsKey(principal, key))) continue;
+        if (access.requiresAuth() && !(principal && allowsRead(principal, key))) continue;
         const sizeBytes = this.#measureValue(key);
         const permit = this.#set.readSemaphores.take(words[0], service.partitionOf(key), sizeBytes);
         if (permit !== undefined) return permit;

@@ -1,8 +1,8 @@
-// Decides which channels a principal may use. Its key prefixes also limit channel names. Keyspace
-// notifications and invalidations use channels that every reader may subscribe to; those are
-// filtered by the key that each message is about.
+// Decides which channels a principal may listen to. The prefixes that it may read also limit channel
+// names. Keyspace notifications and invalidations use channels that every reader may subscribe to;
+// those are filtered by the key that each message is about.
 
-import { allowsKey, type Principal } from "../../auth/mod.ts";
+import { allowsRead, type Principal, widenForRead } from "../../auth/mod.ts";
 import type { Key } from "../../store/types.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { literalPrefix } from "../glob.ts";
@@ -22,11 +22,11 @@ function parseKeyspaceName(name: string): Key | undefined {
   return match === null ? undefined : prefixOfDatabase(Number(match[1])) + match[2];
 }
 
-/** Returns whether the name is within the principal's prefixes, so that PUBSUB may list it. */
-export function ownsName(principal: Principal | undefined, name: string): boolean {
-  if (principal === undefined || allowsKey(principal, name)) return true;
+/** Returns whether the name is within the readable prefixes, so that PUBSUB may list it. */
+export function mayKnowName(principal: Principal | undefined, name: string): boolean {
+  if (principal === undefined || allowsRead(principal, name)) return true;
   const key = parseKeyspaceName(name);
-  return key !== undefined && allowsKey(principal, key);
+  return key !== undefined && allowsRead(principal, key);
 }
 
 export function maySubscribe(
@@ -35,13 +35,13 @@ export function maySubscribe(
   isPattern: boolean,
 ): boolean {
   const start = isPattern ? literalPrefix(name) : name;
-  if (ownsName(principal, start) || start === INVALIDATION_CHANNEL) return true;
+  if (mayKnowName(principal, start) || start === INVALIDATION_CHANNEL) return true;
   if (!isPattern) return name.startsWith("__keyevent@") || name === SWITCH_MASTER_CHANNEL;
   const key = parseKeyspaceName(start);
   // A pattern that could match none of the principal's keys is rejected, not left silent.
   return key === undefined
     ? start.startsWith(NOTIFICATION_PREFIX)
-    : principal!.prefixes!.some((prefix) => prefix.startsWith(key));
+    : widenForRead(principal).prefixes!.some((prefix) => prefix.startsWith(key));
 }
 
 /** @param key the store key that a notification is about; undefined for a published message */
@@ -50,10 +50,10 @@ export function mayReceive(
   channel: string,
   key: Key | undefined,
 ): boolean {
-  if (principal === undefined || allowsKey(principal, key ?? channel)) return true;
+  if (principal === undefined || allowsRead(principal, key ?? channel)) return true;
   // A prefix such as `__keyspace@0__:app/` grants the notifications of `app/` without its keys.
   return key !== undefined &&
-    principal.prefixes!.some((prefix) =>
+    widenForRead(principal).prefixes!.some((prefix) =>
       channel.startsWith(prefix) && Boolean(KEYSPACE_CHANNEL.exec(prefix)?.[2])
     );
 }

@@ -54,3 +54,18 @@ Deno.test("a token is found only under the Bearer scheme", () => {
     ["Bearer ", undefined],
   ]);
 });
+
+Deno.test("read-only prefixes need the role read and writable prefixes that do not cover them", () => {
+  const entry = { ...ENTRY, roles: ["read", "write"], prefixes: ["a/"], readPrefixes: ["a", "é"] };
+  parse(entry);
+  for (
+    const [change, message] of [
+      ...["b", [], [""], [7]].map((
+        readPrefixes,
+      ) => [{ readPrefixes }, "must be a non-empty array"]),
+      [{ prefixes: undefined }, 'needs "prefixes"'],
+      [{ roles: ["write"] }, "needs the role read"],
+      [{ readPrefixes: ["b", "a/x"] }, '"a/x" lies within a prefix that is writable'],
+    ]
+  ) assertThrows(() => parse({ ...entry, ...change }), TokenFileError, `readPrefixes: ${message}`);
+});

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import type { Principal } from "../../../src/auth/mod.ts";
-import { mayReceive, maySubscribe, ownsName } from "../../../src/redis/push/channel_access.ts";
+import { mayKnowName, mayReceive, maySubscribe } from "../../../src/redis/push/channel_access.ts";
 
 Deno.test("a token's prefixes decide which names it lists, subscribes to and receives", () => {
   const principal = { prefixes: ["app/", "__keyspace@0__:log/"] } as unknown as Principal;
@@ -21,7 +21,7 @@ Deno.test("a token's prefixes decide which names it lists, subscribes to and rec
       ["__keyspace@0__:other*", true, false, false],
     ] as const
   ) {
-    const found = [ownsName(principal, name), maySubscribe(principal, name, isPattern)];
+    const found = [mayKnowName(principal, name), maySubscribe(principal, name, isPattern)];
     assertEquals(found, [isOwned, isAllowed], name);
   }
   for (

@@ -21,6 +21,7 @@ const TOKENS = [
 export interface Rights {
   readonly roles: readonly string[];
   readonly prefixes?: readonly string[] | undefined;
+  readonly readPrefixes?: readonly string[] | undefined;
 }
 
 /** The tokens that the current run has added. */

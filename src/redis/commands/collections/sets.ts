@@ -114,6 +114,7 @@ function storing(combine: Combine, event: EventName): Behavior {
     arity: -3,
     flags: ["write", "denyoom"],
     keys: ALL_KEYS,
+    sources: "rest",
     reveals: () => true,
     collection: edit,
   };

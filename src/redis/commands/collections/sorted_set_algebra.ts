@@ -212,6 +212,7 @@ const writes = {
   flags: WRITES,
   since: "2.0.0",
   keysOf: keysAt(2),
+  sources: "rest",
   reveals: () => true,
 } as const;
 

@@ -183,10 +183,7 @@ function sort({ client, words, database }: PlanCall, mayStore: boolean): Collect
         : given;
       const needed = yield* listNeededKeys(options, members);
       if (client.principal !== undefined) {
-        checkKeys(
-          client.principal,
-          needed.map((key) => prefix + key),
-        );
+        checkKeys(client.principal, needed.map((key) => prefix + key), "all");
       }
       collections.need(needed);
       const from = Math.max(0, offset);
@@ -237,6 +234,7 @@ export const SORTING_COMMANDS: readonly Command[] = [
     summary: "Sorts a list, set or sorted set, and optionally stores the result.",
     findsKeys: true,
     keysOf,
+    sources: "first",
     reveals: () => true,
     collection: (call) => sort(call, true),
   },

@@ -260,6 +260,17 @@ Deno.test("a token reserves only keys that it may write, within its share", () =
     assert((await reserve(two, ...large("y"))).ok);
   }));
 
+Deno.test("a reservation skips the keys that its token may only read", () =>
+  withServices({}, async ({ cluster, apis: [api] }) => {
+    const roles = new Set(["read", "write"]);
+    const principal = { name: "till", roles, prefixes: ["app/own/"], readPrefixes: ["app/"] };
+    const till = scopedService(api, new Scope(principal, () => principal, clockOf(cluster)));
+    assertEquals((await reserve(till, shared("other"))).code, "forbidden");
+    assertEquals((await reserve(till, exclusive("app/k"), shared("app/l"))).partitions, []);
+    assert((await reserve(till, range("app/", "app0"))).ok);
+    assertEquals([await isBlocked(api, "app/k"), await isBlocked(api, "app/own/k")], [false, true]);
+  }));
+
 Deno.test("a range deletion gets its turn among shared locks", () =>
   withServices({}, async (rig) => {
     const { apis, key, sleep, repeat, timed } = rig;

@@ -3,6 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type HttpRequest, JSON_BODY } from "../http_user.ts";
+import { checkReadPrefixes } from "./read_prefixes.ts";
 import { NodeClient, type Round } from "./round.ts";
 
 /** Roles of the tokens of `../../tokens.ts`: read, write and admin. */
@@ -150,4 +151,5 @@ export async function checkAccess(round: Round): Promise<void> {
   }
   assertEquals(await kv.get(CANARY), canary);
   if (isLast) await checkTokenRate(root);
+  await checkReadPrefixes(round, root);
 }

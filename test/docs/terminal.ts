@@ -21,6 +21,7 @@ import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 const FOREIGN_ADDRESS = /\b(?!127\.)\d+(\.\d+){3}\b|\b(https?|s3|redis):\/\/(?!127\.)/;
 /** The three nodes of a cluster, and one that a page adds. */
 const NODES = 4;
+const PROXIES = 2;
 /** The commands that are written for a cluster whose leader is `n1`. */
 const DEPENDS_ON_LEADER = /^kill -9 |Pontoon-Forward: redirect/;
 const DEFAULT_ENDPOINTS = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003";
@@ -34,11 +35,13 @@ const REPEAT_INTERVAL_MS = 1000;
 export class Terminal implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #dir = Deno.makeTempDirSync({ prefix: "pontoon-tutorial-" });
-  readonly #httpPort = freePortRange(2 * NODES + 1);
+  readonly #httpPort = freePortRange(2 * NODES + PROXIES);
   readonly #redisPort = this.#httpPort + NODES;
   readonly #edgePort = this.#redisPort + NODES;
   #cluster: ClusterTool | undefined;
   #isClusterRunning = false;
+  /** The functions that stop the edge proxies, by the commands that started them. */
+  readonly #proxies = new Map<string, () => Promise<void>>();
   #lastOutput = "";
   /** Number of the leading node, once it matters. It swaps its name and port with `n1`. */
   #leader: number | undefined;
@@ -82,7 +85,7 @@ export class Terminal implements AsyncDisposable {
     if (step.isOffline) await this.#stopCluster();
     if (command.startsWith("deno task edge ")) return await this.#startEdge({ ...step, command });
     if (this.#cluster && DEPENDS_ON_LEADER.test(command)) this.#leader = await this.#findLeader();
-    if (command.endsWith(" &")) return await this.#stream({ ...step, command });
+    if (command.endsWith(" &")) return void await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
     if (step.isRepeated) return await this.#repeat({ ...step, command });
     if (command.startsWith("kill ")) return await this.#signalNodes(command);
@@ -99,7 +102,10 @@ export class Terminal implements AsyncDisposable {
     const swap = (n: string) => n === "1" ? leader : Number(n) === leader ? 1 : Number(n);
     return text
       .replaceAll(/(?<=127\.0\.0\.1:)700(\d)\b/g, (_, n) => String(this.#httpPort + swap(n) - 1))
-      .replaceAll(/(?<=127\.0\.0\.1:)7101\b/g, String(this.#edgePort))
+      .replaceAll(
+        /(?<=127\.0\.0\.1:)710([12])\b/g,
+        (_, n) => String(this.#edgePort + Number(n) - 1),
+      )
       .replaceAll(/(?<=\[\.\]pontoon\/n\[?\d*)\d/g, (n) => String(swap(n)))
       .replaceAll(/(?<=-p )900(\d)\b/g, (_, n) => String(this.#redisPort + Number(n) - 1))
       .replaceAll(/(\.|\[\.\])pontoon\//g, `${this.#cluster?.dataDir ?? this.#dir}/`)
@@ -162,20 +168,25 @@ export class Terminal implements AsyncDisposable {
     }
   }
 
-  /** Starts a background command and waits for its output. The command ends with the terminal. */
-  async #stream({ command, output = "" }: CommandStep): Promise<void> {
+  /**
+   * Starts a background command and waits for its output. The command ends with the terminal, or
+   * through the returned function.
+   */
+  async #stream({ command, output = "" }: CommandStep): Promise<() => Promise<void>> {
     const child = this.#prepare(`exec 2>/dev/null; exec ${command.slice(0, -2)}`).spawn();
     let text = "";
     const ended = child.stdout.pipeThrough(new TextDecoderStream())
       .pipeTo(new WritableStream({ write: (chunk) => void (text += chunk) }));
     let isRunning = true;
     const exited = child.status.then(() => isRunning = false);
-    this.#resources.defer(async () => {
+    const stop = async () => {
       if (isRunning) child.kill();
       await Promise.all([exited, ended, child.stderr.cancel()]);
-    });
+    };
+    this.#resources.defer(stop);
     await until("the output appears", STREAM_TIMEOUT_MS, () => this.#match(text, output))
       .catch((cause) => Promise.reject(new Error(`$ ${command}\n${text}`, { cause })));
+    return stop;
   }
 
   /** Returns whether `actual` is the output that a page shows, and records its placeholders. */
@@ -213,10 +224,22 @@ export class Terminal implements AsyncDisposable {
     await this.#cluster!.ended();
   }
 
-  /** Starts an edge proxy as in a further terminal, and waits until it logs that it has its copy. */
+  /**
+   * Starts an edge proxy as in a further terminal, and waits until it has its copy. The same command
+   * again restarts the proxy.
+   */
   async #startEdge(step: CommandStep): Promise<void> {
-    const command = step.command.replace(" --data ", ` --data '${this.#dir}'/`);
-    await this.#stream({ ...step, command: `${command} 2>&1 &`, output: "… edge.loaded …" });
+    const command = step.command.replaceAll(
+      / --(data|outbox|\S*token-file) /g,
+      `$&'${this.#dir}'/`,
+    );
+    const stopEarlier = this.#proxies.get(command);
+    await stopEarlier?.();
+    const output = stopEarlier ? "… edge.started …" : "… edge.loaded …";
+    this.#proxies.set(
+      command,
+      await this.#stream({ ...step, command: `${command} 2>&1 &`, output }),
+    );
   }
 
   /** Returns the number of the node at which the leaders have gathered. */

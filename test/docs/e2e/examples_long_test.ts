@@ -1,4 +1,4 @@
-// Runs the examples of the HTTP and SDK reference against one single-node cluster.
+// Runs the examples of the HTTP and SDK reference against one single-node cluster and its proxy.
 // `page_steps.ts` and `sdk_program.ts` define their formats.
 
 import { assertEquals } from "@std/assert";
@@ -25,6 +25,10 @@ Deno.test({
         if (failures.length > 0) throw new Error(failures.join("\n\n"));
       });
     }
+    await run(
+      "deno task edge --name site --upstream http://127.0.0.1:7001 --prefix orders/ --data copy " +
+        "--outbox outbox --http 127.0.0.1:7101",
+    );
     for (const page of SDK_PAGES) {
       await t.step(page, async () => {
         const { source, lines } = buildSdkProgram(page);

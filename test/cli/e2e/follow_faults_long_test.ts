@@ -256,35 +256,12 @@ Deno.test("follow", async (t) => {
     assertEquals((await run(["follow", source.url, source.url, "--state", file])).code, 2);
   });
 
-  await step("verifies and repairs the copy of a checkpoint with a watch cursor", async () => {
-    const { cursor } = await source.kv.changes({ prefix: "" });
-    const old = { from: source.url, to: target.url, cursor, at: new Date().toISOString() };
-    writeState(file, old);
-    await target.kv.set("unrelated", 1);
-    assertEquals((await run([...follow, "--finish"])).code, 4);
-    assertEquals((await target.kv.get("unrelated")).value, 1);
-    for (const key of ["k7", "k8"]) await target.kv.set(key, "stale");
-    await assertRefuses(
-      /does not explain why these keys differ in the new one: board, fresh, k0, /,
-    );
-    await finish("--force");
-  });
-
-  await step("resumes from a watch cursor if later changes explain every difference", async () => {
-    const json = { contentType: "application/json" };
-    await source.kv.set("spaced", '{\n  "a": "b c"\n}\n', json);
-    await catchUp();
-    await target.kv.set("spaced", '{   "a": "b c" }', json);
+  await step("refuses a checkpoint with a watch cursor, and writes nothing", async () => {
     const { cursor } = await source.kv.changes({ prefix: "" });
     writeState(file, { from: source.url, to: target.url, cursor, at: new Date().toISOString() });
-    await source.kv.set("k7", "newer");
-    await source.kv.delete("k8");
-    await source.redis.call("LPOP", "list");
-    const { value } = await target.kv.get("k9");
-    await target.kv.set("k9", "switched");
-    await assertRefuses(/differ in the new one: k9\./);
-    await target.kv.set("k9", value);
-    await finish();
+    const { code, err } = await run(follow);
+    assertEquals([code, await target.kv.count()], [1, 0]);
+    assertMatch(err, /not a checkpoint of this version/);
   });
 
   await step("names a true recovery point, and keeps the writes that follow it", async () => {

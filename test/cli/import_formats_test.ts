@@ -2,14 +2,17 @@
 // ambiguous or damaged input with the cause.
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { parse } from "csv-parse/sync";
 import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
 import { lockFlag } from "../../scripts/support/lock_file.ts";
+import { readRows } from "../../src/cli/import/csv_rows.ts";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
 import { largeTest } from "../support/scale.ts";
 import { LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
+import { randomFrom } from "./backup/support.ts";
 import { run } from "./terminal.ts";
 
 const streamOf = (input) => new Blob([input]).stream();
@@ -42,13 +45,81 @@ Deno.test("CSV is read with any common delimiter, line ending, encoding and colu
   }
 });
 
+const ROWS = { key: "cat/{sku}", rowAsJson: true };
+
+Deno.test("a table's rows become JSON objects of text, under keys from a template", async () => {
+  const text = 'SKU,"Name, long",2,ttl,__proto__,\n007, Tea ,1.50,30,"a\n""b""",\n\n8,,,,,\n';
+  const { pairs, records, warnings } = await read(text, ROWS);
+  assertEquals(pairs, [
+    [
+      "cat/007",
+      '{"SKU":"007","Name, long":" Tea ","2":"1.50","ttl":"30","__proto__":"a\\n\\"b\\""}',
+    ],
+    ["cat/8", '{"SKU":"8","Name, long":"","2":"","ttl":"","__proto__":""}'],
+  ]);
+  const [{ contentType, ttlMs }] = records;
+  assertEquals([contentType, ttlMs, warnings], ["application/json", undefined, ""]);
+  assertEquals((await read("sku\n1\n", ROWS)).pairs, [["cat/1", '{"sku":"1"}']]);
+  const tagged = await read("shop;sku;value;vat\na;1;x;7\n", { key: "{{{shop}}}:{sku}!" });
+  assertEquals(tagged.pairs, [["{a}:1!", "x"]]);
+  assertMatch(tagged.warnings, /ignored: vat.*--row-as-json/);
+  assertEquals((await read("a,1\n", { key: "k/{2}", valueColumn: "1" })).pairs, [["k/1", "a"]]);
+});
+
+Deno.test("a table that would lose a cell or a row is refused with the cause", async () => {
+  for (
+    const [text, options, cause] of [
+      ["Stock\nsku,name,price\n1,a,2\n", {}, /"sku", "name", "price".*\{sku\}' --row-as-json/],
+      ["sku,name\n1,a\n", { key: "{sku}" }, /columns are "sku", "name"/],
+      ["id,name\n1,a\n", ROWS, /column "sku": its columns are "id", "name"/],
+      ['sku,name\n1,"a\nb"\n2,c\n1,d\n', ROWS, /^Line 2 and line 5 have the same key, cat\/1/],
+      ["a,b,value\n1,23,x\n12,3,y\n", { key: "{a}{b}" }, /^Line 2 and line 3 .* key, 123/],
+      ["sku,name\n,a\n", ROWS, /^Line 2: the key is empty in column "sku"/],
+      ["sku,name,name\n1,a,b\n", ROWS, /"name" twice/],
+      ["sku,,name\n1,a,b\n", ROWS, /^Line 2: column 2 has text, but no name/],
+      ["sku,name\n1,a\nsku,name\n", ROWS, /^Line 3 repeats the header/],
+      [`sku\n${"é".repeat(2047)}\n`, ROWS, /^Line 2: the key exceeds 4096 bytes/],
+      ["sku\n1\n", { ...ROWS, key: "cat/" }, /names no column/],
+      ["sku\n1\n", { ...ROWS, key: "cat/{sku" }, /unmatched \{/],
+    ]
+  ) assertMatch((await assertRejects(() => read(text, options))).message, cause);
+});
+
+Deno.test("keys with the same CRC-32 are not mistaken for one key", async () => {
+  const { pairs } = await read("sku\nplumless\nbuckeroo\n", { ...ROWS, key: "{sku}" });
+  assertEquals(pairs.length, 2);
+});
+
+Deno.test("rows are split as the CSV parser splits the whole text", () => {
+  const random = randomFrom("CSV rows");
+  const pieces = [...'aé ,,;\n\r\ufeff#\\"', "\r\n", ',"a,\r\n""",', '\n"",'];
+  const attempt = (split) => {
+    try {
+      return split().filter((cells) => cells.join() !== "");
+    } catch {
+      return "invalid";
+    }
+  };
+  const options = { record_delimiter: ["\r\n", "\n", "\r"], relax_column_count: true };
+  for (let i = 0; i < 1000; i++) {
+    const pick = () => pieces[Math.floor(random() * pieces.length)];
+    const [text, isPadded] = [Array.from({ length: i % 21 }, pick).join(""), i % 2 === 0];
+    const rows = () => [...readRows(text, 1, { delimiter: ",", isPadded })];
+    assertEquals(
+      attempt(() => rows().map(({ cells }) => cells)),
+      attempt(() => parse(text, { ...options, trim: isPadded })),
+      JSON.stringify(text),
+    );
+  }
+});
+
 Deno.test("CSV columns can be chosen by name or number, and ignored columns are named", async () => {
   const named = await read("id,note,mail,ttl\n7,x,a@b,30\n", {
     keyColumn: "id",
     valueColumn: "mail",
   });
   assertEquals([named.pairs, named.records[0].ttlMs], [[["7", "a@b"]], 30_000]);
-  assertMatch(named.warnings, /ignored: note$/);
+  assertMatch(named.warnings, /ignored: note\./);
   const numbered = await read("{t}a;1\n{t}b;2\n", { keyColumn: "1", valueColumn: "2" });
   assertEquals(numbered.pairs, [["{t}a", "1"], ["{t}b", "2"]]);
 });

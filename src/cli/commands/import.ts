@@ -21,6 +21,14 @@ export function addImportCommand(program: Command, run: Run): void {
     )
     .option("--key-column <column>", "CSV: its name, or its number if there is no header [key]")
     .option("--value-column <column>", "CSV: its name, or its number if there is no header [value]")
+    .addOption(
+      new Option("--key <template>", "CSV: build each key from columns, as in 'cat/{sku}'")
+        .conflicts(["keyColumn", "redis", "denoKv"]),
+    )
+    .addOption(
+      new Option("--row-as-json", "CSV: store each row as a JSON object of its cells' text")
+        .conflicts(["valueColumn", "redis", "denoKv"]),
+    )
     .option("--if-absent", "skip keys that already exist")
     .addOption(createExpiryOption())
     .option("--allow-incomplete", "accept an export that is truncated, filtered or inconsistent")
@@ -61,8 +69,11 @@ A line needs a key and a value, which is a string or any other JSON. "ttl" is in
   {"key":"greeting","value":"hello","ttl":30}
   {"key":"user/7","value":{"name":"Ada"}}
 
-CSV needs the columns key and value, and may have ttl. Each field of a plain JSON object becomes a
-key. The output of etcdctl get -w json and of consul kv export is read as it is.
+CSV has the columns key and value, and may have ttl. Any other table needs --key and --row-as-json,
+which refuse two rows with one key. In --key, {{ and }} stand for the braces of a hash tag.
+
+Each field of a plain JSON object becomes a key. The output of etcdctl get -w json and of consul kv
+export is read as it is.
 
 Anything that cannot be copied is named, and the exit code is 1.
 
@@ -70,6 +81,7 @@ With --redis, the password comes from REDISCLI_AUTH. In the address, as USER:PAS
 visible to every user of the machine.
 
   kv import backup.ndjson
+  kv import catalogue.csv --key 'cat/{sku}' --row-as-json
   kv import users.csv --key-column id --value-column email
   etcdctl get "" --prefix -w json | kv import
   gunzip -c users.gz | kv import

@@ -241,7 +241,7 @@ Deno.test("keys that change between the passes keep a consistent state", { ignor
   };
   const losses = [];
   const keys = ["gone", "retyped", "renewed", "h", "large"];
-  const found = await Array.fromAsync(reader.read(keys, (...loss) => losses.push(loss)));
+  const found = (await Array.fromAsync(reader.read(keys, (...loss) => losses.push(loss)))).flat();
   assertEquals(found.map(({ key, value, ttlMs }) => [key, value.length, ttlMs > 0]), [
     ["renewed", 1, true],
     ["h", '{"f":"1"}'.length, false],

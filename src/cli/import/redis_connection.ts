@@ -164,11 +164,12 @@ export class RedisConnection implements Disposable {
    * Sends commands and returns their replies, including errors. Throws `Exit` if the link fails.
    */
   async pipeline(commands: readonly (readonly string[])[]): Promise<ParsedReply[]> {
-    const bytes = bytesFromLatin1(
-      commands.map((words) =>
-        `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`
-      ).join(""),
-    );
+    let text = "";
+    for (const words of commands) {
+      text += `*${words.length}\r\n`;
+      for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
+    }
+    const bytes = bytesFromLatin1(text);
     try {
       const [replies] = await Promise.all([this.#receive(commands.length), this.#send(bytes)]);
       return replies;

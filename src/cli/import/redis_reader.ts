@@ -1,12 +1,13 @@
 // Reads keys from a live Redis with optimistic validation. A first pass finds each key's type and
-// size. A second pass reads the type again, with the value and the TTL, in one MULTI. A key whose
-// type has changed in between is read again.
+// size. A second pass reads the value and the TTL in one MULTI, which many keys share. A key whose
+// type has changed in between fails with WRONGTYPE, and is read again.
 
-import { bytesFromLatin1, isUtf8 } from "../../base/bytes.ts";
+import { bytesFromLatin1, isAscii, isUtf8 } from "../../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
 import {
   IMPORT_ATTEMPTS_MAX,
   IMPORT_FIELDS_PER_COMMAND,
+  IMPORT_KEYS_PER_MULTI,
   IMPORT_MEMORY_BYTES_MAX,
   IMPORT_PIPELINE_SIZE_BYTES,
   IMPORT_UNKNOWN_SIZE_BYTES,
@@ -37,7 +38,8 @@ export const LOSSES = {
 /** A Redis key with its value in Pontoon's encoding. */
 export interface RedisValue {
   readonly key: string;
-  readonly value: Uint8Array<ArrayBuffer>;
+  /** The value, one character per byte. */
+  readonly value: string;
   readonly contentType: string;
   readonly ttlMs: number | undefined;
   /** The parsed collection, set instead of `value` if it is too large for one document. */
@@ -64,6 +66,31 @@ interface KeyRead extends TypedKey {
   readonly ttlMs: number | undefined;
 }
 
+/** The replies about one key in the second pass. */
+interface KeyReplies {
+  readonly reply: ParsedReply;
+  readonly ttl: ParsedReply;
+  readonly error: ServerError | undefined;
+  /** Whether the TTL belongs to the value. */
+  readonly isSteady: boolean;
+}
+
+/** Reply of PTTL for a key that does not exist. */
+const ABSENT_TTL = -2;
+
+function isError(reply: ParsedReply): reply is ServerError {
+  return reply instanceof ServerError;
+}
+
+/** Combines the replies that one MULTI has returned for a key. */
+function toKeyReplies(reply: ParsedReply, ttl: ParsedReply): KeyReplies {
+  return { reply, ttl, error: [reply, ttl].find(isError), isSteady: true };
+}
+
+function toReadCommand({ key, type }: TypedKey): string[] {
+  return type === "string" ? ["GET", key] : COLLECTION_READERS[type].request(key);
+}
+
 /** Receives a key that is not copied faithfully, and the reason. */
 export type ReportLoss = (reason: string, key: string) => void;
 
@@ -71,6 +98,8 @@ export class RedisReader {
   readonly #server: RedisConnection;
   /** Whether the server runs MULTI. If not, the TTL is compared before and after the value. */
   isAtomic: boolean;
+  /** False once the server has rejected a MULTI of several keys, as a cluster does. */
+  #sharesMulti = true;
   /** False once the server has rejected `HPTTL` as unknown, as versions before 7.4 do. */
   #hasFieldExpiry = true;
 
@@ -89,14 +118,15 @@ export class RedisReader {
     return new RedisReader(server, isAtomic);
   }
 
-  /** Yields the keys of the selected database that still exist. */
-  async *read(keys: readonly string[], report: ReportLoss): AsyncGenerator<RedisValue> {
+  /** Yields the keys of the selected database that still exist, in groups of bounded size. */
+  async *read(keys: readonly string[], report: ReportLoss): AsyncGenerator<RedisValue[]> {
     for (let attempt = 1; keys.length > 0; attempt++) {
       const isLast = attempt === IMPORT_ATTEMPTS_MAX;
       const changed: string[] = [];
       for (const group of await this.#planReads(keys, report)) {
         const reads = await this.#readValues(group, report, changed);
         const expiries = await this.#readFieldExpiries(reads, report);
+        const values: RedisValue[] = [];
         for (const { key, type, reply, ttlMs } of reads) {
           const fieldTtls = expiries.get(key) ?? [];
           if (fieldTtls.some((ttl) => ttl >= 0)) report(LOSSES.fieldExpiry, key);
@@ -105,11 +135,13 @@ export class RedisReader {
             changed.push(key);
             continue;
           }
-          const value = type === "string"
+          const { value, contentType, collection } = type === "string"
             ? asString(reply as string)
             : asCollection(type, reply as string[]);
-          yield { key, ttlMs, ...value, caveat: findCaveat(type, reply) };
+          const caveat = findCaveat(type, reply);
+          values.push({ key, ttlMs, value, contentType, collection, caveat });
         }
+        yield values;
       }
       if (isLast) return changed.forEach((key) => report(LOSSES.changing, key));
       keys = changed;
@@ -161,38 +193,72 @@ export class RedisReader {
     report: ReportLoss,
     changed: string[],
   ): Promise<KeyRead[]> {
-    const commands = group.map(({ key, type }) => {
-      const read = type === "string" ? ["GET", key] : COLLECTION_READERS[type].request(key);
-      const reads = [["TYPE", key], ["PTTL", key], read, ["PTTL", key]];
-      return this.isAtomic ? [["MULTI"], ...reads, ["EXEC"]] : reads;
-    });
-    const all = await this.#server.pipeline(commands.flat());
-    // At `maxmemory`, Redis 7.0 serves reads but queues no command.
-    if (
-      this.isAtomic &&
-      all.some((reply) => reply instanceof ServerError && /\bOOM /.test(reply.message))
-    ) {
-      this.isAtomic = false;
-      return await this.#readValues(group, report, changed);
-    }
-    return group.flatMap(({ key, type }, i): KeyRead[] => {
-      const own = all.slice(i * commands[i].length, (i + 1) * commands[i].length);
-      const executed = this.isAtomic ? own.at(-1) : undefined;
-      const replies: ParsedReply[] = Array.isArray(executed) ? executed : own;
-      const [typeNow, ttlBefore, reply, ttl] = replies;
-      const error = replies.find((reply) => reply instanceof ServerError);
-      if (typeNow === "none" || ttl === -2) return [];
+    const reads: KeyRead[] = [];
+    const shared = this.isAtomic && this.#sharesMulti ? await this.#readShared(group) : [];
+    const alone = group.filter((_, i) => shared[i] === undefined);
+    const separate = (await this.#readSeparately(alone)).values();
+    for (const [i, { key, type }] of group.entries()) {
+      const { reply, ttl, error, isSteady } = shared[i] ?? separate.next().value!;
+      if (ttl === ABSENT_TTL) continue;
+      const isEmpty = reply === null || (Array.isArray(reply) && reply.length === 0);
       if (error !== undefined && !error.message.startsWith("WRONGTYPE")) {
         report(describeError(error), key);
-        return [];
+      } else if (error !== undefined || isEmpty || !isSteady) changed.push(key);
+      else reads.push({ key, type, reply, ttlMs: ttl === -1 ? undefined : Number(ttl) });
+    }
+    return reads;
+  }
+
+  /**
+   * Reads many keys in each MULTI. A key has no result if its transaction has failed, or if it seems
+   * absent, because a proxy may have sent the transaction to another key's shard.
+   */
+  async #readShared(group: readonly TypedKey[]): Promise<(KeyReplies | undefined)[]> {
+    const commands: string[][] = [];
+    /** The position of each EXEC in `commands`, and the position of its first key in `group`. */
+    const ends: [exec: number, first: number][] = [];
+    for (let first = 0; first < group.length; first += IMPORT_KEYS_PER_MULTI) {
+      commands.push(["MULTI"]);
+      for (const one of group.slice(first, first + IMPORT_KEYS_PER_MULTI)) {
+        commands.push(toReadCommand(one), ["PTTL", one.key]);
       }
-      const isEmpty = reply === null || (Array.isArray(reply) && reply.length === 0);
-      const isSameTtl = Number(ttl) < 0 ? ttlBefore === ttl : Number(ttlBefore) >= Number(ttl);
-      if (typeNow !== type || error !== undefined || isEmpty || !(this.isAtomic || isSameTtl)) {
-        changed.push(key);
-        return [];
+      ends.push([commands.push(["EXEC"]) - 1, first]);
+    }
+    const all = await this.#server.pipeline(commands);
+    const results = new Array<KeyReplies | undefined>(group.length);
+    for (const [exec, first] of ends) {
+      const replies = all[exec];
+      if (!Array.isArray(replies)) {
+        this.#sharesMulti = false;
+        continue;
       }
-      return [{ key, type, reply, ttlMs: ttl === -1 ? undefined : Number(ttl) }];
+      for (let i = 0; i < replies.length; i += 2) {
+        const read = toKeyReplies(replies[i], replies[i + 1]);
+        if (read.ttl !== ABSENT_TTL) results[first + i / 2] = read;
+      }
+    }
+    return results;
+  }
+
+  /** Reads each key in a MULTI of its own, or else between two reads of its TTL. */
+  async #readSeparately(group: readonly TypedKey[]): Promise<KeyReplies[]> {
+    if (group.length === 0) return [];
+    const all = await this.#server.pipeline(group.flatMap((one) => {
+      const reads = [toReadCommand(one), ["PTTL", one.key]];
+      return this.isAtomic ? [["MULTI"], ...reads, ["EXEC"]] : [["PTTL", one.key], ...reads];
+    }));
+    // At `maxmemory`, Redis 7.0 serves reads but queues no command.
+    if (this.isAtomic && all.some((reply) => isError(reply) && /\bOOM /.test(reply.message))) {
+      this.isAtomic = false;
+      return await this.#readSeparately(group);
+    }
+    const count = all.length / group.length;
+    return group.map((_, i) => {
+      const own = all.slice(i * count, (i + 1) * count);
+      const [ttlBefore, reply, ttl, executed] = own;
+      if (Array.isArray(executed)) return toKeyReplies(executed[0], executed[1]);
+      const isSteady = Number(ttl) < 0 ? ttlBefore === ttl : Number(ttlBefore) >= Number(ttl);
+      return { reply, ttl, error: own.find(isError), isSteady };
     });
   }
 
@@ -277,16 +343,17 @@ function parseScore(text: string): number {
   return text === "inf" ? Infinity : text === "-inf" ? -Infinity : Number(text);
 }
 
-function asString(text: string): Pick<RedisValue, "value" | "contentType"> {
-  const value = bytesFromLatin1(text);
-  const contentType = isUtf8(value) ? TEXT_TYPE : BYTES_TYPE;
-  return { value, contentType };
+type EncodedValue = Pick<RedisValue, "value" | "contentType" | "collection">;
+
+function asString(value: string): EncodedValue {
+  const isText = isAscii(value) || isUtf8(bytesFromLatin1(value));
+  return { value, contentType: isText ? TEXT_TYPE : BYTES_TYPE };
 }
 
 function asCollection(
   kind: Kind,
   reply: string[],
-): Pick<RedisValue, "value" | "contentType" | "collection"> {
+): EncodedValue {
   const collection = COLLECTION_READERS[kind].collection(reply);
   const contentType = CONTENT_TYPES[kind];
   const texts = collection instanceof Stream
@@ -296,6 +363,6 @@ function asCollection(
   const lengthMax = DOCUMENT_SIZE_FACTOR * REDIS_DOCUMENT_SIZE_BYTES_MAX;
   const document = length > lengthMax ? undefined : encodeCollection(collection);
   return document === undefined || document.length > lengthMax
-    ? { value: new Uint8Array(), contentType, collection }
-    : { value: bytesFromLatin1(document), contentType };
+    ? { value: "", contentType, collection }
+    : { value: document, contentType };
 }

@@ -49,7 +49,7 @@ export async function* readDump(
       yield decodeRecords(payload).flatMap((record) => {
         const chunks = pending.get(record.key) ?? [];
         pending.delete(record.key);
-        return isLocalKey(record.key) ? [] : [{ ...timed(record), chunks }];
+        return isLocalKey(record.key) ? [] : [Object.assign(timed(record), { chunks })];
       });
     }
   }

@@ -2,6 +2,7 @@
 //
 // - `catchUp` takes a consistent cut of the source and applies all changes up to it.
 // - `copy` writes a partition's dump. The partition's changes continue from the dump's index.
+//   Where it can, it compares the target with that same dump, so that `verify` needs no other.
 // - `verify` compares checksums per hash slot, and rewrites the slots that differ.
 //
 // `catchUp` runs concurrently with the other two, which pin their partitions: a pinned partition's
@@ -78,6 +79,13 @@ interface Partition {
 interface Repair {
   readonly partition: Partition;
   readonly slots: ReadonlySet<number>;
+}
+
+/** The checksums of both clusters, and the count of `rules.narrowings` when they were begun. */
+interface Comparison {
+  readonly expected: SlotChecksums;
+  readonly found: SlotChecksums;
+  readonly narrowings: number;
 }
 
 function* slotsIn(ranges: SlotRanges): Generator<number> {
@@ -307,6 +315,12 @@ export class Replicator {
       const { id, progress } = partition;
       if (progress.isCopied) continue;
       const { copiedTo = "" } = progress;
+      // A shared partition of the target is better compared once, and after all of its copies.
+      const isAlone = !this.#partitions.some((other) =>
+        other !== partition && other.targets[0] === partition.targets[0]
+      );
+      const isFirst = progress.position === undefined;
+      const comparison = isAlone && isFirst ? this.#beginComparison() : undefined;
       const dump = readDump(this.#deps.source.api, id, (applied) => {
         // Keys from an earlier dump are kept, and `verify` repairs any later changes.
         if (progress.position !== undefined) this.#damageAll(partition);
@@ -315,12 +329,15 @@ export class Replicator {
       await this.#pinned([partition], async () => {
         for await (const batch of inBatches(dump, ({ key }) => key > copiedTo)) {
           await this.#put(partition, batch, () => progress.copiedTo = batch.at(-1)!.key);
+          for (const record of batch) comparison?.expected.add(record);
           onKeys(batch.length);
         }
         await this.#step(() => {}, () => {
           progress.isCopied = true;
           progress.copiedTo = undefined;
         });
+        // The slots that differ stay damaged, so `verify` repairs them.
+        if (comparison !== undefined) await this.#compareTarget([partition], comparison, []);
       });
     }
   }
@@ -356,18 +373,32 @@ export class Replicator {
 
   /** Compares a group with the target, and returns what must be rewritten. */
   async #compare(group: readonly Partition[], differences: string[]): Promise<Repair[]> {
-    const { target, writer, rules } = this.#deps;
-    const [isEntry, narrowings] = [rules.createEntryTest(), rules.narrowings];
-    const [expected, found] = [new SlotChecksums(isEntry), new SlotChecksums(isEntry)];
+    const comparison = this.#beginComparison();
     for (const partition of group) {
       const index = { applied: 0 };
       for await (const records of this.#dumpSource(partition, index)) {
-        for (const record of records) expected.add(record);
+        for (const record of records) comparison.expected.add(record);
         partition.progress.hasTtls ||= records.some(({ deadlineMs }) => deadlineMs !== undefined);
       }
       await this.#advance(partition, index.applied);
     }
     await this.#step(() => {});
+    return await this.#compareTarget(group, comparison, differences);
+  }
+
+  #beginComparison(): Comparison {
+    const { rules } = this.#deps;
+    const [isEntry, narrowings] = [rules.createEntryTest(), rules.narrowings];
+    return { expected: new SlotChecksums(isEntry), found: new SlotChecksums(isEntry), narrowings };
+  }
+
+  /** Compares the target with the dumps of a pinned group, directly after an audit. */
+  async #compareTarget(
+    group: readonly Partition[],
+    { expected, found, narrowings }: Comparison,
+    differences: string[],
+  ): Promise<Repair[]> {
+    const { target, writer, rules } = this.#deps;
     // The target's dumps may lack the writes that the audit reports from here on.
     const damagedSince = writer.trackDamage();
     const gapsBefore = group.map(({ auditGaps }) => auditGaps);

@@ -135,11 +135,23 @@ export class TargetWriter {
 
   /** Writes dumped records, replacing existing keys. */
   async put(records: readonly DumpedRecord[]): Promise<void> {
-    const toWrite = ({ value, contentType, chunks, ...rest }: DumpedRecord): Write =>
-      isCollectionMarker(value)
-        ? { kind: "collection", contentType, ...pickExpiry(rest), isNew: true, edits: [...chunks] }
-        : { kind: "put", value, contentType, ...pickExpiry(rest) };
-    await this.#flush(new Map(records.map((record) => [record.key, toWrite(record)])));
+    const writes = new Map<string, Write>();
+    for (const { key, value, contentType, chunks, deadlineMs, wallDeadlineMs } of records) {
+      writes.set(
+        key,
+        isCollectionMarker(value)
+          ? {
+            kind: "collection",
+            contentType,
+            deadlineMs,
+            wallDeadlineMs,
+            isNew: true,
+            edits: [...chunks],
+          }
+          : { kind: "put", value, contentType, deadlineMs, wallDeadlineMs },
+      );
+    }
+    await this.#flush(writes);
   }
 
   async delete(keys: readonly string[]): Promise<void> {
@@ -370,13 +382,14 @@ export class TargetWriter {
     const unread: number[] = [];
     const last = new Map<string, Expected>();
     const foreign = new Set<string>();
-    const unclaimed = new WriteIntents(this.#intents);
+    const unclaimed = this.#intents.clone();
     const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
       const { key, kind } = change;
       if (change.evicted && !excusesEviction(key)) this.damage(key);
       if (kind === "expire" || change.evicted || isLocalKey(key)) return;
       const found = fingerprintChange(change);
-      last.set(key, { fingerprint: found, ...pickExpiry(change) });
+      const { deadlineMs, wallDeadlineMs } = change;
+      last.set(key, { fingerprint: found, deadlineMs, wallDeadlineMs });
       if (unclaimed.has(found)) return;
       // An unacknowledged edit must not be replayed, so its collection is repaired instead.
       if (mayBeOwnEdit || unclaimed.claimUnacknowledged(change)) this.damage(key);

@@ -9,8 +9,12 @@ import { decodeListsChange } from "../../store/collections/change.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker } from "../../store/value.ts";
 
+const lanes = new Uint32Array(4);
+const laneBytes = new Uint8Array(lanes.buffer);
+
 function hash(kind: string, key: string, value: InlineValue = "", contentType = ""): string {
-  return kind + new Uint8Array(recordHash({ key, value, contentType }).buffer).toBase64();
+  recordHash({ key, value, contentType }, lanes);
+  return kind + laneBytes.toBase64();
 }
 
 /** The fingerprints of each kind of write. They are a stored format. */
@@ -43,10 +47,16 @@ export function fingerprintChange(change: TargetChange): string {
 
 /** A multiset of fingerprints. */
 export class WriteIntents {
-  readonly #counts = new Map<string, number>();
+  #counts = new Map<string, number>();
 
   constructor(intents: Iterable<string> = []) {
     for (const intent of intents) this.add(intent);
+  }
+
+  clone(): WriteIntents {
+    const copy = new WriteIntents();
+    copy.#counts = new Map(this.#counts);
+    return copy;
   }
 
   get isEmpty(): boolean {

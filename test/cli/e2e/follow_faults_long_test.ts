@@ -107,7 +107,8 @@ Deno.test("follow", async (t) => {
       await source.redis.call("ZINCRBY", "board", 2.5, items(1)[0]);
       await source.redis.call("ZREMRANGEBYRANK", "board", 10, 20);
     });
-    assertEquals(err.match(/comparing checksums/g)?.length, 1, err);
+    // The first copy has compared the target with its own dumps.
+    assertNotMatch(err, /comparing checksums/);
     await source.redis.call("LPOP", "list");
     assertNotMatch(await finish(), /comparing checksums/);
   });

@@ -16,7 +16,7 @@
 
 import { crc32 } from "node:zlib";
 import { assert } from "../base/assert.ts";
-import { bytesEqual } from "../base/bytes.ts";
+import { bytesEqual, NO_BYTES } from "../base/bytes.ts";
 import { BytesWriter, CodecError } from "../base/codec.ts";
 
 export const BlockType = {
@@ -96,6 +96,8 @@ export class BlockReader {
   offset = 0;
   /** Expected sequence number of the next block. */
   sequence = 0;
+  /** The last block as it was encoded. The view is valid until the next `push`. */
+  encoded: Uint8Array = NO_BYTES;
   /** The input, of which the first `#readBytes` have been returned as blocks. */
   readonly #buffer = new BytesWriter();
   #readBytes = 0;
@@ -154,6 +156,7 @@ export class BlockReader {
       throw this.#corruptionError(`written by a newer version (type ${type}, flags ${flags})`);
     }
     const [partition, run] = [view.getUint32(6), view.getUint32(10)];
+    this.encoded = bytes.subarray(0, sizeBytes);
     this.#readBytes += sizeBytes;
     this.offset += sizeBytes;
     this.sequence++;

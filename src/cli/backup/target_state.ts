@@ -11,7 +11,7 @@ import type { CacheRule } from "../../base/cache_rules.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { describeOtherFile } from "../input.ts";
-import { readBlocks, scanBackup } from "./file.ts";
+import { freePayload, readBlocks, scanBackup } from "./file.ts";
 import {
   findSegment,
   formatRestorable,
@@ -107,8 +107,7 @@ export function* readCurrentBlocks(
     if (types.includes(type) && state.isCurrent(block)) {
       yield { ...block, endBytes, restorePoint: restorePoints.get(partition)! };
     }
-    // Otherwise tens of megabytes of payloads would wait for a garbage collection.
-    payload.buffer.transfer(0);
+    freePayload(block);
     if (endBytes >= validBytes) return;
   }
   throw new Exit(EXIT.error, `${path} was replaced or truncated while it was being read`);

@@ -34,6 +34,11 @@ export class ExportCheck {
     return this.#isWithinExport;
   }
 
+  /** Whether the last line belongs to an export or a collection that has further lines. */
+  get expectsMore(): boolean {
+    return this.#isWithinExport || this.#expectsPart;
+  }
+
   /** Takes the next line. Throws `Exit` at the end of a faulty export. */
   take(document: OperationJson): void {
     const { more, count, oneMoment } = document.members;

@@ -29,6 +29,11 @@ export function listOutboxKeys(proxyName: string): OutboxKeys {
   };
 }
 
+/** Returns the name of the proxy that a key belongs to, or undefined for any other key. */
+export function parseProxyName(key: string): string | undefined {
+  return /^\{outbox\/((?:[\w.-]|%2B)+)\}\//.exec(key)?.[1].replaceAll("%2B", "+");
+}
+
 export function isOutboxCursor(key: string): boolean {
   return key.startsWith(OUTBOX_PREFIX) && /^[^}]+\}\/cursor\//.test(key);
 }
@@ -56,9 +61,13 @@ export interface Rejection {
 /** The reason of an entry that may or may not have been applied. */
 export const IN_DOUBT = "in-doubt";
 
-/** Returns the key of a piece of the transaction that belongs to the record at `rejectionKey`. */
+/** Returns the prefix of the pieces of the transaction that belongs to the record at this key. */
+export function toPiecePrefix(rejectionKey: string): string {
+  return `${rejectionKey.replace("}/rejected/", "}/piece/")}/`;
+}
+
 export function toPieceKey(rejectionKey: string, index: number): string {
-  return `${rejectionKey.replace("}/rejected/", "}/piece/")}/${String(index).padStart(3, "0")}`;
+  return toPiecePrefix(rejectionKey) + String(index).padStart(3, "0");
 }
 
 /**
@@ -83,7 +92,7 @@ export function encodeOrder(incident: string, kind: OrderKind): string {
   return `${incident} ${kind}`;
 }
 
-const REMEDIES: Readonly<Record<string, string | undefined>> = {
+const REMEDIES: Readonly<Record<string, string>> = {
   unreachable: "check the line and the cluster; the proxy keeps trying",
   "other-cluster": "correct --upstream, or restart the nodes with --succeeds",
   refused: "give the proxy's token the roles read and write, and the prefix {outbox/NAME}/",
@@ -99,6 +108,7 @@ const REMEDIES: Readonly<Record<string, string | undefined>> = {
 
 /** Returns what an operator can do about a paused delivery. */
 export function findOutboxRemedy(problem: string, proxyName: string): string {
-  return REMEDIES[problem]?.replaceAll("NAME", proxyName) ??
-    `end the cluster's error ${problem}; the proxy keeps trying`;
+  return Object.hasOwn(REMEDIES, problem)
+    ? REMEDIES[problem].replaceAll("NAME", proxyName)
+    : `end the cluster's error ${problem}; the proxy keeps trying`;
 }

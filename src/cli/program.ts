@@ -14,6 +14,7 @@ import { addFollowCommand } from "./commands/follow.ts";
 import { addHistoryCommand } from "./commands/history.ts";
 import { addEdgesCommand } from "./commands/edges.ts";
 import { addHotCommand } from "./commands/hot.ts";
+import { addOutboxCommand } from "./commands/outbox.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addStatusCommand } from "./commands/status.ts";
 import { addTopCommand } from "./commands/top.ts";
@@ -39,6 +40,7 @@ const GROUPS = [
   addTopCommand,
   addHotCommand,
   addEdgesCommand,
+  addOutboxCommand,
   addCompletionCommand,
 ];
 

@@ -6,6 +6,7 @@ import {
   type EdgesView,
   findCopyAgeMs,
   type ForgetResult,
+  type HeardEdge,
 } from "../../base/edge_report.ts";
 import type { Context, Run } from "../context.ts";
 import { chooseRejection, type NodeResponse, queryNode, toBaseUrl } from "../endpoints.ts";
@@ -45,11 +46,17 @@ async function askAnyNode<T>(
   throw new Exit(code, `Cannot ${verb} the edge proxies of ${endpoint.name}: ${error}`);
 }
 
-async function listEdges(context: Context): Promise<void> {
+/** Returns the newest report of each proxy, and notes the members whose reports are missing. */
+export async function fetchEdges(context: Context): Promise<readonly HeardEdge[]> {
   const { edges, unknown } = await askAnyNode<EdgesView>(context, "list", "/cluster/edges");
   if (unknown.length > 0) {
     context.note(`The reports at ${unknown.join(", ")} are unknown: silent or too old.`);
   }
+  return edges;
+}
+
+async function listEdges(context: Context): Promise<void> {
+  const edges = await fetchEdges(context);
   const formatAge = (ageMs?: number) => ageMs === undefined ? "-" : durationText(ageMs);
   const rows = edges.map((edge) => ({
     name: edge.name,

@@ -49,7 +49,8 @@ function createPlaceholderNode(): NodeService {
 
 /** Renders the series for operators, or those for developers. */
 export async function renderMetrics(kind: "operational" | "diagnostic"): Promise<string> {
-  const edge = { name: "a", version: "1", ageMs: 1, durable: true, reportAgeMs: 1 };
+  const outbox = { pending: 1, oldestAgeMs: 1, rejected: 1, accepting: true, problem: "a" };
+  const edge = { name: "a", version: "1", ageMs: 1, durable: true, outbox, reportAgeMs: 1 };
   const { text } = await renderPrometheusText(createPlaceholderNode(), true, [edge]);
   const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm)
     .filter(([, name]) => DIAGNOSTIC.test(name) === (kind === "diagnostic"));

@@ -193,6 +193,34 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "More than one request per second is rejected as {{ $labels.reason }}: check for a missing bearer token, a wrong address or an intrusion attempt"
+      # These rules read the reports of edge proxies, which need a scrape token without prefixes. The series of a silent
+      # proxy end after two minutes: docs/how-to/edge-proxy.md has the alert for that.
+      - alert: PontoonOutboxRefusesEntries
+        expr: min by (cluster, proxy) (pontoon_edge_reported_outbox_accepting) == 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The outbox of {{ $labels.proxy }} refuses new entries: raise --outbox-max, or free space on its disk"
+      - alert: PontoonOutboxIsPaused
+        expr: max by (cluster, proxy) (pontoon_edge_reported_outbox_paused) == 1
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "The outbox of {{ $labels.proxy }} has paused its delivery: kv edges shows the problem and its remedy"
+      - alert: PontoonOutboxIsBehind
+        expr: |
+          max by (cluster, proxy) (pontoon_edge_reported_outbox_oldest_age_seconds) > 900
+            unless max by (cluster, proxy) (pontoon_edge_reported_outbox_paused) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Entries wait in the outbox of {{ $labels.proxy }} for over 15 minutes, although it delivers: check its line"
+      - alert: PontoonOutboxHasRejections
+        expr: max by (cluster, proxy) (pontoon_edge_reported_outbox_rejected) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} entries of {{ $labels.proxy }} were not applied: run kv outbox rejected {{ $labels.proxy }}"
       # These rules read the metrics of `kv backup --continuous --metrics`, in a scrape job named pontoon-backup.
       # The first term expires a day after the process has died, and the others take over. They also fire if it never
       # ran, so remove this rule if you take no continuous backup.

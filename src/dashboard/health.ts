@@ -28,6 +28,7 @@ import {
   leavingMembers,
   mixedVersions,
   movesInProgress,
+  troubledOutboxes,
   wrongClocks,
 } from "./notices.ts";
 import {
@@ -82,6 +83,7 @@ export function summarizeHealth(whole: DashboardView): Health {
     ...movesInProgress(view),
     ...joiningMembers(view),
     ...unknownMembers(view),
+    ...troubledOutboxes(view),
     ...absentEdges(view),
     ...zoneAtRisk(view),
     ...wrongClocks(whole),

@@ -1,9 +1,10 @@
 // Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
-// members, absent edge proxies, mixed versions and small clusters. All are pure functions.
+// members, edge proxies, mixed versions and small clusters. All are pure functions.
 
 import { describeEdgeState } from "../base/edge_report.ts";
+import { listOutboxTroubles } from "../base/outbox_status.ts";
 import { describeIdleMembers } from "../base/views/conditions.ts";
-import { type Finding, isJoining, sinceLast, toFinding } from "./finding.ts";
+import { capitalize, type Finding, isJoining, sinceLast, toFinding } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, describeMove, duration, isCopy, list, number } from "./format.ts";
 
@@ -108,6 +109,20 @@ export function absentEdges({ edges }: DashboardView): Finding[] {
       : `The edge proxies ${list(names)} are silent or have stopped.`,
     forMs: absentCount === 1 ? first.reportAgeMs : undefined,
     doing: "The cluster is not affected, but readers at such a site may get old data or none.",
+  }];
+}
+
+export function troubledOutboxes({ edges }: DashboardView): Finding[] {
+  if (!edges?.outboxTroubleCount) return [];
+  const [{ what, remedy }] = listOutboxTroubles(edges.outboxTroubles[0]);
+  const otherCount = edges.outboxTroubleCount - 1;
+  const others = `${
+    counted(otherCount, "other outbox needs", "other outboxes need")
+  } attention too`;
+  return [{
+    tone: "note",
+    what: `The edge proxy ${what}${otherCount > 0 ? `, and ${others}` : ""}.`,
+    doing: `${capitalize(remedy)}.`,
   }];
 }
 

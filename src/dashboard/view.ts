@@ -176,12 +176,16 @@ export interface EventRow {
 }
 
 export interface EdgeSummary {
-  /** The newest reports of some proxies. The absent ones come first, and the following ones last. */
+  /** The newest reports of some proxies. The absent ones come first, and the untroubled ones last. */
   readonly rows: readonly HeardEdge[];
   readonly count: number;
   readonly followingCount: number;
   /** Number of proxies that are silent or have stopped. */
   readonly absentCount: number;
+  /** Number of proxies whose outbox waits for an operator. */
+  readonly outboxTroubleCount: number;
+  /** The reports of some of those, which `rows` may lack. */
+  readonly outboxTroubles: readonly HeardEdge[];
   /** Names of the members whose reports are missing. */
   readonly unknown: readonly string[];
 }

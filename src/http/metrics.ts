@@ -5,7 +5,12 @@
 
 import { findVoterLag, isReplaced, listVoters } from "../base/roles.ts";
 import { type MetricValue, Registry } from "prom-client";
-import { describeEdgeState, EDGE_SILENT_MS, type HeardEdge } from "../base/edge_report.ts";
+import {
+  describeEdgeState,
+  EDGE_SILENT_MS,
+  type HeardEdge,
+  type OutboxReport,
+} from "../base/edge_report.ts";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
 import { findIdleMembers, type LoadCounts } from "../base/views/load_view.ts";
@@ -614,6 +619,38 @@ function addEdges(families: Families, edges: readonly HeardEdge[]): void {
     recent,
     (edge) => ({ ...labelsOf(edge), version: edge.version, state: describeEdgeState(edge) }),
   )("edge_reported_info", "Always 1. The labels give the rest of that report.", () => 1);
+  const outboxes = recent.flatMap((edge) =>
+    edge.outbox === undefined ? [] : [{ ...edge.outbox, labels: labelsOf(edge) }]
+  );
+  if (outboxes.length > 0) addOutboxes(families, outboxes);
+}
+
+function addOutboxes(
+  families: Families,
+  outboxes: readonly (OutboxReport & { readonly labels: Labels })[],
+): void {
+  const add = families.each(outboxes, ({ labels }) => labels);
+  add("edge_reported_outbox_pending", "Entries that wait in its outbox.", (one) => one.pending);
+  add(
+    "edge_reported_outbox_oldest_age_seconds",
+    "Age of the oldest, or 0.",
+    ({ oldestAgeMs }) => oldestAgeMs / 1000,
+  );
+  add(
+    "edge_reported_outbox_rejected",
+    "Rejected entries that nobody has retried or dropped.",
+    ({ rejected }) => rejected,
+  );
+  add(
+    "edge_reported_outbox_accepting",
+    "0 if the outbox is full, or its disk fails.",
+    ({ accepting }) => accepting,
+  );
+  families.each(outboxes, ({ labels, problem = "" }) => ({ ...labels, problem }))(
+    "edge_reported_outbox_paused",
+    "1 while delivery is paused.",
+    ({ problem }) => problem !== undefined,
+  );
 }
 
 /** Renders the node's current metrics. Every sample has a `cluster` label. */

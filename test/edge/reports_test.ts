@@ -10,6 +10,7 @@ import {
   REPORTED_PROBLEMS,
 } from "../../src/base/edge_report.ts";
 import { EDGE_REPORT_KEPT_MS, EDGE_REPORTS_MAX } from "../../src/base/limits.ts";
+import { findOutboxRemedy } from "../../src/base/outbox_keys.ts";
 import { EdgeReports } from "../../src/node/report/edge_reports.ts";
 import { resetTokens, setToken, simPolicy } from "../sim/world/tokens.ts";
 import { shopTest, sleep } from "./shop.ts";
@@ -40,6 +41,35 @@ Deno.test("a report keeps its problem and keys, and a node of 0.10.0 sees a lag 
   }
   const olderFields = encodeEdgeReport({ ...base, problem: "behind" }).split(" ", 5).join(" ");
   assertEquals(decodeEdgeReport(olderFields), { ...base, problem: "loading", keys: undefined });
+});
+
+Deno.test("a node keeps only the well-formed parts of an outbox's report", () => {
+  const decode = (words) => decodeEdgeReport(`shop 1.0 5 1 - 12 - ${words}`).outbox;
+  const outbox = {
+    pending: 3,
+    oldestAgeMs: 9,
+    rejected: 1,
+    accepting: false,
+    problem: "cursor-lost",
+    incident: "0a1b",
+  };
+  const base = { name: "shop", version: "1.0", ageMs: 5, durable: true };
+  assertEquals(decodeEdgeReport(encodeEdgeReport({ ...base, outbox })).outbox, outbox);
+  assertEquals(decode("3 9 1 0 cursor-lost 0a1b and more"), outbox);
+  for (const pending of ["-1", "1e9", "9".repeat(16), ""]) {
+    assertEquals(decode(`${pending} 9 1 0 - -`), undefined);
+  }
+  for (const word of ["<b>", "\x1b[2J", 'a"b', "a".repeat(33)]) {
+    assertEquals(decode(`3 ${word} ${word} 1 ${word} ${word}`), {
+      pending: 3,
+      oldestAgeMs: 0,
+      rejected: undefined,
+      accepting: true,
+      problem: undefined,
+      incident: undefined,
+    });
+  }
+  assertMatch(findOutboxRemedy(decode("3 9 1 0 constructor -").problem, "shop"), /constructor/);
 });
 
 shopTest("every node shows a proxy's newest report, but not to a token with prefixes", {

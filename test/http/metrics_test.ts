@@ -2,6 +2,7 @@
 // metrics.
 
 import { assert, assertEquals } from "@std/assert";
+import { decodeEdgeReport } from "../../src/base/edge_report.ts";
 import { BACKUP_METRICS } from "../../src/cli/repository/metrics.ts";
 import { Api } from "./harness.ts";
 
@@ -99,7 +100,10 @@ Deno.test("metric names follow the Prometheus conventions", async () => {
 });
 
 Deno.test("the Grafana dashboard and alert rules use only existing metrics", async () => {
-  const { types } = await scrape(new Api());
+  const api = new Api();
+  const edge = { ...decodeEdgeReport("shop 1.0 5 1 - 1 - 0 0 0 1 - -"), reportAgeMs: 0 };
+  api.node.reportCollector.edges.list = () => [edge];
+  const { types } = await scrape(api);
   // Families without samples, as on this node without peers, still have a TYPE line.
   const files = [...Deno.readDirSync(GRAFANA)].map(({ name }) => name);
   assertEquals(files.toSorted(), ["alerts.yaml", "dashboard.json"]);

@@ -8,6 +8,7 @@ import {
   type ForgetResult,
   type HeardEdge,
 } from "../../base/edge_report.ts";
+import { formatOutboxCells, listOutboxTroubles } from "../../base/outbox_status.ts";
 import type { Context, Run } from "../context.ts";
 import { chooseRejection, type NodeResponse, queryNode, toBaseUrl } from "../endpoints.ts";
 import { EXIT, Exit } from "../exit.ts";
@@ -17,6 +18,13 @@ export function addEdgesCommand(program: Command, run: Run): void {
   const edges = program.command("edges").summary("list the edge proxies")
     .description(
       "Lists the newest report of each edge proxy that has polled in the last day. Needs the role read, for all keys.",
+    )
+    .addHelpText(
+      "after",
+      `
+If a proxy has an outbox, the table shows its pending entries, the oldest one's age, the rejected
+entries, and why its delivery is paused. "refusing" means that it takes no new entries. A "?" marks
+the last known figures of a silent or stopped proxy. REJECTED follows a retry within a minute.`,
     )
     .action(run(listEdges));
   edges.command("forget").argument("<name>", "the proxy's --name")
@@ -58,6 +66,7 @@ export async function fetchEdges(context: Context): Promise<readonly HeardEdge[]
 async function listEdges(context: Context): Promise<void> {
   const edges = await fetchEdges(context);
   const formatAge = (ageMs?: number) => ageMs === undefined ? "-" : durationText(ageMs);
+  const hasOutbox = edges.some(({ outbox }) => outbox !== undefined);
   const rows = edges.map((edge) => ({
     name: edge.name,
     state: describeEdgeState(edge),
@@ -67,13 +76,28 @@ async function listEdges(context: Context): Promise<void> {
     version: edge.version,
     token: printable(edge.token ?? "-"),
     keys: String(edge.keys ?? "-"),
+    ...hasOutbox && toOutboxCells(edge),
   }));
   if (context.form() === "json") {
     for (const edge of edges) context.printJson({ ...edge });
   } else if (context.form() === "raw") {
     for (const row of rows) context.print(Object.values(row).join("\t"));
   } else if (rows.length === 0) context.note("No edge proxy has reported.");
-  else for (const line of tableLines(rows)) context.print(line);
+  else {
+    for (const line of tableLines(rows)) context.print(line);
+    for (const { what, remedy } of edges.flatMap(listOutboxTroubles)) {
+      context.note(`${what}: ${remedy}`);
+    }
+  }
+}
+
+function toOutboxCells(edge: HeardEdge): Record<string, string> {
+  const { pending = "-", oldest = "-", rejected = "-", outbox = "-" } = formatOutboxCells(
+    edge,
+    String,
+    durationText,
+  );
+  return { pending, oldest, rejected, outbox };
 }
 
 async function forgetEdge(context: Context, [name]: string[]): Promise<void> {

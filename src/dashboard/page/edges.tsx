@@ -10,6 +10,11 @@ import {
   type HeardEdge,
   isEdgeAbsent,
 } from "../../base/edge_report.ts";
+import {
+  formatOutboxCells,
+  listOutboxTroubles,
+  type OutboxCells,
+} from "../../base/outbox_status.ts";
 import { counted, duration, list, number } from "../format.ts";
 import type { EdgeSummary } from "../view.ts";
 import { Confirm, forgetEdgeAction } from "./admin_actions.tsx";
@@ -22,6 +27,22 @@ const COLUMNS: readonly Column<HeardEdge>[] = [
   { name: "Durable", text: ({ durable }) => durable ? "yes" : "no", isBad: (one) => !one.durable },
   { name: "Version", text: ({ version }) => version },
   { name: "Token", text: ({ token }) => token ?? "–" },
+];
+
+const formatCell = (name: keyof OutboxCells) => (edge: HeardEdge) =>
+  orDash(formatOutboxCells(edge, number, duration)[name], String);
+const isWaiting = (edge: HeardEdge) =>
+  !!edge.outbox?.pending && (isEdgeAbsent(edge) || edge.outbox.problem !== undefined);
+
+const OUTBOX_COLUMNS: readonly Column<HeardEdge>[] = [
+  { name: "Pending", text: formatCell("pending"), isBad: isWaiting },
+  { name: "Oldest", text: formatCell("oldest"), isBad: isWaiting },
+  { name: "Rejected", text: formatCell("rejected"), isBad: ({ outbox }) => !!outbox?.rejected },
+  {
+    name: "Outbox",
+    text: formatCell("outbox"),
+    isBad: (edge) => edge.outbox !== undefined && formatCell("outbox")(edge) !== "ok",
+  },
 ];
 
 function toRow(edge: HeardEdge, onForget: (name: string) => void): NodeRow<HeardEdge> {
@@ -40,7 +61,8 @@ function toRow(edge: HeardEdge, onForget: (name: string) => void): NodeRow<Heard
 }
 
 export function Edges({ edges }: { edges: EdgeSummary }) {
-  const { rows, count, followingCount, unknown } = edges;
+  const { rows, count, followingCount, unknown, outboxTroubles, outboxTroubleCount } = edges;
+  const hasOutbox = rows.some(({ outbox }) => outbox !== undefined);
   const [toForget, setToForget] = useState("");
   const close = () => setToForget("");
   const note = `${number(followingCount)} of ${counted(count, "proxy", "proxies")} following`;
@@ -49,9 +71,20 @@ export function Edges({ edges }: { edges: EdgeSummary }) {
       <div class="card scroll">
         <NodeTable
           heading="Proxy"
-          columns={COLUMNS}
+          columns={hasOutbox ? [...COLUMNS, ...OUTBOX_COLUMNS] : COLUMNS}
           rows={rows.map((edge) => toRow(edge, setToForget))}
         />
+        {outboxTroubles.flatMap(listOutboxTroubles).map(({ what, remedy }, i) => (
+          <p key={i} class="under">
+            <span class="bad">{what}:</span> {remedy}.
+          </p>
+        ))}
+        {outboxTroubleCount > outboxTroubles.length && (
+          <p class="under">
+            <code>kv edges</code> has the remedies for{" "}
+            {counted(outboxTroubleCount - outboxTroubles.length, "more outbox", "more outboxes")}.
+          </p>
+        )}
         {count > rows.length && (
           <p class="under">
             <code>kv edges</code> lists the other {number(count - rows.length)}.

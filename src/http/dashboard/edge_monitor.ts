@@ -8,6 +8,7 @@ import {
   type HeardEdge,
   isEdgeAbsent,
 } from "../../base/edge_report.ts";
+import { listOutboxTroubles } from "../../base/outbox_status.ts";
 import type { EdgeSummary, EventRow } from "../../dashboard/view.ts";
 import type { Clock } from "../../platform/ports.ts";
 
@@ -16,6 +17,8 @@ const INTERVAL_MS = 5_000;
 const SHOWN_MS_MAX = 3 * INTERVAL_MS;
 /** Proxies in a view. `kv edges` lists all. */
 const ROWS_MAX = 50;
+/** Proxies whose outboxes' remedies a view has. */
+const OUTBOX_TROUBLES_MAX = 10;
 /** Events that are kept, so that a fleet's outage does not bury the events of the cluster. */
 const EVENTS_MAX = 20;
 
@@ -53,11 +56,18 @@ export class EdgeMonitor {
     const absent = edges.filter(isEdgeAbsent);
     const following = edges.filter((edge) => describeEdgeState(edge) === "following");
     const troubled = edges.filter((edge) => !isEdgeAbsent(edge) && edge.problem !== undefined);
+    // A pause must not be hidden by rejections, which many shops can have at all times.
+    const isDelivering = ({ outbox }: HeardEdge) => outbox!.accepting && !outbox!.problem;
+    const outboxTroubles = edges.filter((edge) => listOutboxTroubles(edge).length > 0)
+      .sort((a, b) => Number(isDelivering(a)) - Number(isDelivering(b)));
+    const ordered = new Set([...absent, ...troubled, ...outboxTroubles, ...following]);
     const summary = {
-      rows: [...absent, ...troubled, ...following].slice(0, ROWS_MAX),
+      rows: [...ordered].slice(0, ROWS_MAX),
       count: edges.length,
       followingCount: following.length,
       absentCount: absent.length,
+      outboxTroubleCount: outboxTroubles.length,
+      outboxTroubles: outboxTroubles.slice(0, OUTBOX_TROUBLES_MAX),
       unknown,
     };
     this.#latest = { summary, atMs: this.#clock.monotonicMs() };

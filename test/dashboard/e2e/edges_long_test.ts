@@ -41,6 +41,37 @@ Deno.test({
 });
 
 Deno.test({
+  name: "the dashboard shows outboxes, with a pause and its remedy first",
+  ...browserTest,
+  async fn() {
+    await using cluster = TestCluster.start({ nodes: 1 });
+    await cluster.ready();
+    const url = `http://${cluster.nodes[0].http}`;
+    await report(url, "screen 1.0.0 40 1 -");
+    await report(url, "shop-1 1.0.0 40 1 - 9 - 0 0 0 1 - -");
+    await report(url, "shop-2 1.0.0 40 1 - 9 - 0 0 2 1 - -");
+    await report(url, "shop-3 1.0.0 40 1 - 9 - 1200 310000 0 1 cursor-lost 0a1b");
+    await report(url, "shop-4 1.0.0 40 1 unreachable 9 stopped 3 9000 0 1 - -");
+    await withPage(`${url}/`, async (page) => {
+      await page.waitForSelector(".health >> text=shop-3 has paused its delivery (cursor-lost)");
+      const rows = await page.locator("#edges tbody tr").allInnerTexts();
+      const patterns = [
+        /^shop-4.*\s3\?\s+[^?]+\?\s+0\?\s+unknown$/s,
+        /^shop-3.*\s1,200\s+5\smin.*\s0\s+cursor-lost$/s,
+        /^shop-2.*\s0\s+–\s+2\s+ok$/s,
+        /^screen.*(\s+–){4}$/s,
+        /^shop-1.*\s0\s+ok$/s,
+      ];
+      for (const [i, pattern] of patterns.entries()) assertMatch(rows[i], pattern);
+      assertMatch(
+        await page.innerText("#edges"),
+        /run kv outbox resume shop-3\.\s+shop-2 has 2 rejected entries: run kv outbox rejected/,
+      );
+    });
+  },
+});
+
+Deno.test({
   name: "a stopped proxy is in the banner and the events, outlasts its node, and can be forgotten",
   ...browserTest,
   async fn() {

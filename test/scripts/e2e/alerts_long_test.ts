@@ -21,6 +21,7 @@ const UP = `job="p",instance="n1"`;
 const NODE = `${UP},cluster="c1"`;
 const OTHER = `job="p",instance="n2",cluster="c1"`;
 const BACKUP = `job="b",instance="b1",repository="s3://bucket/prod"`;
+const SHOP = `${NODE},proxy="shop",token="shop"`;
 /** Labels of a second, healthy cluster, which must not mask an alert. */
 const ELSEWHERE = `job="q",instance="n1",cluster="c2"`;
 
@@ -74,6 +75,11 @@ const CALM: Series = {
   [`pontoon_most_remembered_outcomes{${NODE}}`]: "500x{n}",
   [`pontoon_refused_total{${NODE},reason="unauthorized"}`]: "3x{n}",
   [`pontoon_refused_total{${NODE},reason="rate-limited"}`]: "0+1000x{n}",
+  // The shop has returned from an outage, and is delivering its backlog.
+  [`pontoon_edge_reported_outbox_accepting{${SHOP}}`]: "1x{n}",
+  [`pontoon_edge_reported_outbox_paused{${SHOP}}`]: "0x{n}",
+  [`pontoon_edge_reported_outbox_oldest_age_seconds{${SHOP}}`]: "0x92 90000x8",
+  [`pontoon_edge_reported_outbox_rejected{${SHOP}}`]: "0x{n}",
   [`pontoon_backup_last_restorable_timestamp_seconds{${BACKUP}}`]: "0+60x{n}",
   [`pontoon_backup_generation_failures_total{${BACKUP}}`]: "0x80 1x{n}",
 };
@@ -124,6 +130,17 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonTurnsManyAway: {
     [`pontoon_refused_total{${NODE},reason="unauthorized"}`]: "0+100x{n}",
   },
+  PontoonOutboxRefusesEntries: { [`pontoon_edge_reported_outbox_accepting{${SHOP}}`]: "0x{n}" },
+  // The problem changes, which must not restart the alert's wait.
+  PontoonOutboxIsPaused: {
+    [`pontoon_edge_reported_outbox_paused{${SHOP}}`]: "",
+    [`pontoon_edge_reported_outbox_paused{${SHOP},problem="refused"}`]: "1x97 stale",
+    [`pontoon_edge_reported_outbox_paused{${SHOP},problem="forbidden"}`]: "_x98 1x3",
+  },
+  PontoonOutboxIsBehind: {
+    [`pontoon_edge_reported_outbox_oldest_age_seconds{${SHOP}}`]: "0+60x{n}",
+  },
+  PontoonOutboxHasRejections: { [`pontoon_edge_reported_outbox_rejected{${SHOP}}`]: "2x{n}" },
   // The process ends after an hour.
   PontoonBackupIsStale: {
     [`pontoon_backup_last_restorable_timestamp_seconds{${BACKUP}}`]: "0+60x60 stale",

@@ -38,6 +38,10 @@ export function isOutboxCursor(key: string): boolean {
   return key.startsWith(OUTBOX_PREFIX) && /^[^}]+\}\/cursor\//.test(key);
 }
 
+export function isOutboxRejection(key: string): boolean {
+  return key.startsWith(OUTBOX_PREFIX) && /^[^}]+\}\/rejected\//.test(key);
+}
+
 /** The record of an entry that the cluster has not applied, or may not have applied. */
 export interface Rejection {
   /** The entry's ID. Like the next two fields, it is absent if the site's disk has lost it. */

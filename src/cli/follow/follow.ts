@@ -3,6 +3,7 @@
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { FOLLOW_FINAL_ROUNDS_MAX, FOLLOW_VERIFICATIONS_MAX } from "../../base/limits.ts";
+import { OUTBOX_PREFIX } from "../../base/outbox_keys.ts";
 import { type Kv, type Lease, PontoonError } from "../../client/mod.ts";
 import { BackupSource, isTransient } from "../backup/source.ts";
 import { Context } from "../context.ts";
@@ -65,10 +66,11 @@ export async function follow(
   const tokenFile = toTokenFile ?? options.tokenFile;
   await using targetContext = new Context(io, { ...options, endpoints: to, tokenFile });
   const [source, target] = await Promise.all([
-    openCluster(sourceContext).catch((cause) => {
+    openCluster(sourceContext).catch(async (cause) => {
       if (stored === undefined || !isTransient(cause)) throw cause;
       if (stored.from !== from || stored.to !== to) throw otherMigrationError(file, stored);
-      throw unreachableError(stored, cause);
+      const left = await describeTarget(targetContext, stored);
+      throw new Exit(EXIT.error, `Cannot reach the old cluster: ${errorMessage(cause)}\n${left}`);
     }),
     openCluster(targetContext),
   ]);
@@ -99,11 +101,14 @@ async function openCluster(context: Context): Promise<Cluster> {
   return { context, api, map: await api.map() };
 }
 
-function unreachableError(state: Checkpoint, cause: unknown): Exit {
-  return new Exit(
-    EXIT.error,
-    `Cannot reach the old cluster: ${errorMessage(cause)}\n${describeRecoveryPoint(state)}`,
-  );
+/** Describes what the target holds if the source is lost. It may have half of a transaction. */
+async function describeTarget(target: Context, state: Checkpoint): Promise<string> {
+  const outboxKeyCount = await target.kv().then((kv) => kv.count({ prefix: OUTBOX_PREFIX }))
+    .catch(() => 0);
+  if (outboxKeyCount === 0) return describeRecoveryPoint(state);
+  return `${describeRecoveryPoint(state)}\nIts outboxes' cursors may not match its other keys. ` +
+    "If the old one is lost, make each edge proxy pause instead of repeating entries: before " +
+    "--succeeds, run kv del --prefix '{outbox/NAME}/cursor/' in the new one.";
 }
 
 function mayPass(error: unknown): boolean {
@@ -345,10 +350,11 @@ class Migration implements AsyncDisposable {
       await this.#finish();
     } catch (error) {
       if (this.#context.interrupted.aborted || !mayPass(error)) throw error;
+      const left = await describeTarget(this.#deps.target.context, this.#deps.state);
       throw new Exit(
         EXIT.error,
         "Cannot finish: a node is unreachable or a partition has no leader, so its latest changes " +
-          `may be missing: ${errorMessage(error)}\n${describeRecoveryPoint(this.#deps.state)}`,
+          `may be missing: ${errorMessage(error)}\n${left}`,
       );
     }
   }

@@ -24,6 +24,9 @@ Deno.test("recover validates --lost and restores the surviving node's data into 
     await client.admin.raiseRevisions(1_000_000);
     await using lease = await client.lock("fence");
     token = lease.token;
+    for (const key of ["cursor/1", "cursor/2", "rejected/1"]) {
+      await client.set(`{outbox/shop}/${key}`, "1");
+    }
   }
   const file = `${cluster.dir}/left.kvb`;
 
@@ -42,11 +45,14 @@ Deno.test("recover validates --lost and restores the surviving node's data into 
     return recovered.code === 0;
   });
   assertMatch(recovered.out, /partition 1: from n1, up to .*; later changes may be missing/);
-  assertMatch(recovered.out, new RegExp(`restored ${KEYS} keys; the cluster's content hash`));
+  assertMatch(recovered.out, new RegExp(`restored ${KEYS + 1} keys; the cluster's content hash`));
+  assertMatch(recovered.err, /left out 2 cursors of outboxes/);
   const found = await run(["get", "k7", "-e", next.nodes[0].http]);
   assertEquals(found.out.trim(), "7");
   await using client = await connect([next.nodes[0].http]);
   await using lease = await client.lock("fence");
   assert(lease.token > token, `token ${lease.token} after ${token}`);
   assert((await client.get("k7")).revision > token);
+  const outboxKeys = await Array.fromAsync(client.list({ prefix: "{outbox/" }), ({ key }) => key);
+  assertEquals(outboxKeys, ["{outbox/shop}/rejected/1"]);
 });

@@ -13,6 +13,7 @@ import {
 import { BytesWriter } from "../../../src/base/codec.ts";
 import { CursorFilter } from "../../../src/cli/backup/cursor_filter.ts";
 import { newCheckpoint, writeCheckpoint } from "../../../src/cli/follow/checkpoint.ts";
+import { readState } from "../../../src/cli/transfer/resume_file.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { scanStore } from "../../store/scan.ts";
 import { run } from "../terminal.ts";
@@ -77,9 +78,8 @@ Deno.test("a restore writes the cursors last, also if it is interrupted after th
   const file = folder.file("a.kvb");
   await set(source, { [CURSOR]: "3 a 0", ...listLaterKeys(8000, "x".repeat(1500)) });
   await good(source, "backup", file);
-  const readCheckpoint = () => JSON.parse(Deno.readTextFileSync(`${file}.restored`));
-  target.cut = (path) =>
-    path.startsWith("/batch") && readCheckpoint().count > 0 ? "refuse" : undefined;
+  const hasProgress = () => readState(`${file}.restored`)?.count > 0;
+  target.cut = () => hasProgress() ? "refuse" : undefined;
   assertNotEquals((await kv(target, "restore", file)).code, 0);
   assert(seen(target).has("~0") && !seen(target).has(CURSOR));
   target.cut = () => undefined;

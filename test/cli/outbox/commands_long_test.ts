@@ -36,7 +36,7 @@ tillTest("rejected entries are listed, retried in order, and dropped", {}, async
     assertMatch(out, /^PROXY +ID +ACCEPTED +TOKEN +REASON +DETAIL\n/);
     assertMatch(
       out,
-      /\nshop +sales\/1 +\d{4}-\S+Z +- +not-a-number +stock\/tea: .*\nshop +sales\/2 /,
+      /\nshop +sales\/1 +\d{4}-\S+Z +- +not-a-number +"stock\/tea": .*\nshop +sales\/2 /,
     );
     const documents = parseLines((await kv("outbox", "rejected", "shop", "-o", "json")).out);
     assertEquals(documents.map(({ txn }) => txn), numbers(1, 4).map((id) => sale(id)));
@@ -87,7 +87,7 @@ tillTest("two operators who lose responses apply each entry once", {}, async (sh
   const lossy = async (url, init) => {
     if (isDown) throw new Error("connection reset");
     const response = await shop.fetchAtHome(url, init);
-    if (!String(url).endsWith("/txn") || ++count % 3 !== 0) return response;
+    if (init?.method !== "POST" || ++count % 3 !== 0) return response;
     await response.arrayBuffer();
     isDown = count === 3;
     throw new Error("connection reset");

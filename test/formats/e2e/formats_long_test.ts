@@ -99,7 +99,7 @@ const put = ({ http }: TestNode, key: string) =>
   fetch(`http://${http}/key/${key}`, { method: "PUT", body: "new" });
 
 const fixtures = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
-  /^((edge_)?v\d+|clusters)$/.test(name)
+  /^((edge_|outbox_)?v\d+|clusters)$/.test(name)
 );
 const versions = fixtures.filter((name) => name.startsWith("v"));
 

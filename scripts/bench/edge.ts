@@ -1,6 +1,6 @@
 // Measures an edge proxy of three nodes with TLS: what it costs its cluster and its line, and how
 // fast it loads, follows and serves. An SDK cache is measured beside it, and
-// `bench read-replicas` measures the other alternative.
+// `bench read-replicas` measures the other alternative. The parts for the outbox are in `edge/`.
 
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -10,14 +10,16 @@ import { ROOT } from "../support/bundle.ts";
 import { cpuMs, peakResidentBytes, residentBytes, TestCluster } from "../support/cluster.ts";
 import { EdgeProcess } from "../support/edge_process.ts";
 import { ProxyLinks } from "../support/link_proxy/proxy_links.ts";
+import type { Site as LineSite } from "../support/link_proxy/types.ts";
 import { freePorts } from "../support/ports.ts";
 import { sleep, until } from "../support/wait.ts";
+import { OUTBOX_PARTS, type OutboxBench } from "./edge/outbox_parts.ts";
 import { partsAndFlags } from "./support/flags.ts";
 import { alternateRounds, closedLoop, median, ratio, timeMs } from "./support/measure.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const USAGE = `usage: deno task bench edge [PART...] [--seconds 60] [--proxies 200] [--mib 30]
-                            [--against CHECKOUT]
+                            [--against CHECKOUT] [--sales 100000] [--outbox-mib 128]
 
   idle     traffic of an idle site
   crowd    the nodes' CPU time for --proxies sites, idle and per change
@@ -27,8 +29,19 @@ const USAGE = `usage: deno task bench edge [PART...] [--seconds 60] [--proxies 2
   load     time to load --mib at 2 Mbit/s, with a reset each minute
   memory   resident memory with --mib of values of 1 KiB
 
-With --against, an SDK cache of that checkout is measured too, except in hot, gets and memory.`;
+With --against, an SDK cache of that checkout is measured too, except in hot, gets and memory.
+
+These parts measure the outbox, behind a line of 150 ms and 10 Mbit/s:
+
+  tills        sales that 64 tills submit, against a server that commits each to SQLite
+  lone         time of a lone submission, against the same server
+  backlog      delivery of --sales that were submitted offline
+  rejected     the same if 1% have a used voucher
+  bad-counter  the same if 1% change a stock figure that is no integer
+  outbox-idle  traffic of an idle site, with and without an outbox
+  outbox-full  start time and memory with --outbox-mib of entries, and with a tenth of that`;
 const ROUND_TRIP_MS = 40;
+const SITE = { name: "shop", roundTripMs: ROUND_TRIP_MS };
 const NARROW_BYTES_PER_SECOND = 250_000;
 const HOT_BYTES_PER_SECOND = 125_000;
 const RESET_INTERVAL_MS = 60_000;
@@ -37,8 +50,15 @@ const WAIT_MS_MAX = 900_000;
 const MIB = 2 ** 20;
 
 const PARTS = { idle, crowd, change, hot, gets, load, memory };
-const DEFAULTS = { seconds: 60, proxies: 200, mib: 30, against: "" } as const;
-const flags = partsAndFlags(USAGE, Object.keys(PARTS), DEFAULTS);
+const DEFAULTS = {
+  seconds: 60,
+  proxies: 200,
+  mib: 30,
+  against: "",
+  sales: 100_000,
+  "outbox-mib": 128,
+} as const;
+const flags = partsAndFlags(USAGE, Object.keys({ ...PARTS, ...OUTBOX_PARTS }), DEFAULTS);
 const rows: { figure: string; target: string; proxy?: string; cache?: string }[] = [];
 
 /** A copy of one prefix, behind a line of its own. */
@@ -111,18 +131,17 @@ async function fill(prefix: string): Promise<void> {
 }
 
 /** Starts a site's line, and returns it with the address at which it leads to each node. */
-async function startLine(stack: AsyncDisposableStack, bytesPerSecond?: number) {
+async function startLine(stack: AsyncDisposableStack, from: LineSite) {
   const addresses = freePorts(nodes.length).map((port) => `127.0.0.1:${port}`);
-  const sites = { from: { name: "shop", roundTripMs: ROUND_TRIP_MS, bytesPerSecond } };
   const links = nodes.map(({ http: target }, i) => (
-    { from: "shop", to: "home", listen: addresses[i], target, framed: false, sites }
+    { from: "shop", to: "home", listen: addresses[i], target, framed: false, sites: { from } }
   ));
   return { line: stack.adopt(await ProxyLinks.start(links, 1), (line) => line.close()), addresses };
 }
 
 async function startProxy(prefix: string, bytesPerSecond?: number) {
   const stack = new AsyncDisposableStack();
-  const { line, addresses: [upstream] } = await startLine(stack, bytesPerSecond);
+  const { line, addresses: [upstream] } = await startLine(stack, { ...SITE, bytesPerSecond });
   const http = `127.0.0.1:${freePorts(1)[0]}`;
   const edge = stack.use(
     new EdgeProcess(Deno.makeTempDirSync({ dir }), [
@@ -156,7 +175,7 @@ async function connectSdk(stack: AsyncDisposableStack, addresses: readonly strin
 
 async function startCache(prefix: string, bytesPerSecond?: number): Promise<Site> {
   const stack = new AsyncDisposableStack();
-  const { line, addresses } = await startLine(stack, bytesPerSecond);
+  const { line, addresses } = await startLine(stack, { ...SITE, bytesPerSecond });
   const kv = await connectSdk(stack, addresses);
   return Object.assign(stack, {
     line,
@@ -319,9 +338,21 @@ async function memory(kind: Kind): Promise<void> {
   record(kind, "the same at its peak", peakResidentBytes(proxy.pid) / MIB);
 }
 
+const outboxBench: OutboxBench = {
+  dir,
+  caFile: `${dir}/node/ca.pem`,
+  flags,
+  startLine,
+  put,
+  get: (path) => send(home, path),
+  measureNodes,
+  record: (figure, value, target) => record(PROXY, figure, value, target),
+};
+
 for (const { http } of nodes) await awaitReady(http);
 for (const part of flags.parts) {
-  for (const kind of kinds) await PARTS[part as keyof typeof PARTS](kind);
+  if (part in OUTBOX_PARTS) await OUTBOX_PARTS[part](outboxBench);
+  else for (const kind of kinds) await PARTS[part as keyof typeof PARTS](kind);
 }
 printTable(rows);
 writeJson("edge", rows);

@@ -7,10 +7,11 @@ import { Buffer } from "node:buffer";
 export interface HttpRequest {
   /** Server address as host:port. */
   readonly host: string;
-  /** A PUT carries text, and a POST carries JSON. */
+  /** A POST carries JSON, and a PUT carries text unless `isJson` is set. */
   readonly method: "PUT" | "GET" | "POST";
   readonly path: string;
   readonly body?: Uint8Array;
+  readonly isJson?: boolean;
   /** Further header lines, each ending in CRLF. */
   readonly headers?: string;
 }
@@ -50,9 +51,9 @@ export class HttpConnection {
   }
 
   /** Sends a request and returns the response status. Throws if the connection fails. */
-  async send({ host, method, path, body, headers = "" }: HttpRequest): Promise<number> {
+  async send({ host, method, path, body, isJson, headers = "" }: HttpRequest): Promise<number> {
     const length = method === "GET" ? "" : `content-length: ${body?.length ?? 0}\r\n`;
-    const type = CONTENT_TYPE_HEADERS[method];
+    const type = CONTENT_TYPE_HEADERS[isJson ? "POST" : method];
     const head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\n${type}${length}${headers}\r\n`;
     const sizeBytes = head.length + (body?.length ?? 0);
     if (sizeBytes > this.#buffer.length) this.#buffer = Buffer.alloc(sizeBytes);

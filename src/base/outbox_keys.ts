@@ -99,7 +99,8 @@ export function encodeOrder(incident: string, kind: OrderKind): string {
 const REMEDIES: Readonly<Record<string, string>> = {
   unreachable: "check the line and the cluster; the proxy keeps trying",
   "other-cluster": "correct --upstream, or restart the nodes with --succeeds",
-  refused: "give the proxy's token the roles read and write, and the prefix {outbox/NAME}/",
+  refused: "give the proxy's token the roles read and write, and the prefix {outbox/NAME}/, " +
+    "also for any earlier --name in the proxy's log",
   forbidden: "add the entry's prefix to the proxy's token, or run kv outbox resume NAME --reject",
   "gateway-limit": "raise the gateway's limit on the size of a request",
   "site-disk": "free space on the disk of --outbox, or repair it",

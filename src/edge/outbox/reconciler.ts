@@ -64,6 +64,12 @@ function listDoubts({ progress }: Segment, from: number, through: number): Mark[
   return Object.fromEntries(seqs.map((seq) => [seq, progress.reasons.get(seq) ?? IN_DOUBT]));
 }
 
+/** Names the prefixes of the cursors, which are not all under today's `--name`. */
+function explainRefusal({ problem, message }: Pause, segments: readonly Segment[]): Pause {
+  const prefixes = new Set(segments.map(({ owner }) => listOutboxKeys(owner).prefix));
+  return new Pause(problem, `cannot read ${[...prefixes].join(" and ")}: ${message}`);
+}
+
 /** Returns a name for an incident that stays the same when the proxy restarts. */
 export function nameIncident({ digest }: EdgePlatform, facts: readonly unknown[]): string {
   return hexFromBytes(digest.sha256(utf8Bytes(facts.join(" "))).subarray(0, 6));
@@ -94,9 +100,7 @@ export class Reconciler {
     for (;;) {
       const { segments } = this.#store;
       if (!this.isVerified) await this.#verifyAll();
-      const at = segments.findIndex(({ pendingCount, progress }) =>
-        pendingCount > 0 || progress.clusterId === undefined
-      );
+      const at = segments.findIndex(this.#isDue);
       if (at < 0) return undefined;
       // The predecessor shows a deletion of the cursors that has happened between two segments.
       const readings = await this.#read([
@@ -115,6 +119,10 @@ export class Reconciler {
       if (cursor !== undefined && segment.pendingCount > 0) return { segment, cursor };
     }
   }
+
+  /** Returns whether a segment has work. A start under a mistyped name leaves none by itself. */
+  readonly #isDue = ({ owner, length, pendingCount, progress }: Segment): boolean =>
+    pendingCount > 0 || progress.clusterId === undefined && (length > 0 || owner === this.#name);
 
   /** Returns whether a cursor matters. The token may no longer reach those of an earlier name. */
   readonly #isWatched = ({ owner, pendingCount, progress: { clusterId } }: Segment): boolean =>
@@ -137,7 +145,9 @@ export class Reconciler {
     while (readings.length < segments.length) {
       const some = segments.slice(readings.length, readings.length + TXN_REQUEST_OPERATIONS_MAX);
       const then = some.map((segment) => ({ op: "get", key: toCursorKey(segment) }));
-      const { results } = await this.#home.commit({ then, unlogged: true });
+      const { results } = await this.#home.commit({ then, unlogged: true }).catch((pause) => {
+        throw pause.problem === "refused" ? explainRefusal(pause, some) : pause;
+      });
       for (const [i, segment] of some.entries()) {
         const { revision, record } = results[i];
         const cursor = decodeCursor(record?.value);

@@ -71,21 +71,21 @@ export class OutboxStore {
   constructor(options: StoreOptions, platform: EdgePlatform) {
     this.#options = options;
     this.#platform = platform;
-    const { disk } = options;
-    const names = disk.list("");
-    const marked = new Set(names.flatMap((name) => MARKS_FILE.exec(name)?.[1] ?? []));
-    for (const name of names.filter((name) => SEGMENT_FILE.test(name))) {
-      const segment = this.#addSegment(name);
+    const { disk, name } = options;
+    const files = disk.list("");
+    const marked = new Set(files.flatMap((file) => MARKS_FILE.exec(file)?.[1] ?? []));
+    for (const file of files.filter((file) => SEGMENT_FILE.test(file))) {
+      const segment = this.#addSegment(file);
       segment.load(marked.delete(segment.id));
       this.#index(segment, 0);
       const damaged = segment.ids.filter((id) => id === undefined).length;
       if (damaged === 0) continue;
-      const fields = { event: "edge.outbox_damaged", file: name, entries: damaged } as const;
+      const fields = { event: "edge.outbox_damaged", file, entries: damaged } as const;
       platform.log.log("warn", "the outbox has an unfinished or damaged write", fields);
     }
     for (const id of marked) attemptOnDisk(() => disk.remove(`${id}.marks`));
-    // An empty first segment gets a cursor too, and so is in every later backup (`cursors.ts`).
-    const isNew = this.segments.length === 0;
+    // An empty first segment gets a cursor too, and so is in every later backup (`reconciler.ts`).
+    const isNew = this.segments.every(({ length, owner }) => length === 0 && owner !== name);
     const newest = isNew ? this.#findLive() : this.segments.at(-1)!;
     const sync = () => {
       using file = newest.file.open({ create: true });
@@ -225,7 +225,8 @@ export class OutboxStore {
   /** Deletes the oldest segment, unless it is still needed. Returns whether it is gone. */
   #dropOldest(): boolean {
     const [oldest, next] = this.segments;
-    if (next === undefined || next.length === 0 || oldest.pendingCount > 0) return false;
+    // The newest entries stay, because only their cursor shows that a cluster has lost any.
+    if (next === undefined || next.base === this.end || oldest.pendingCount > 0) return false;
     if (this.#platform.clock.monotonicMs() - oldest.usedAtMs < RETRY_WINDOW_MS) return false;
     const { disk } = this.#options;
     // The entries must be gone for good first: without their marks, they would be pending.

@@ -189,7 +189,7 @@ Deno.test("the built file starts a node with the command lines of the image and 
   }
 });
 
-Deno.test("the edge proxy's unit serves its copy after a restart without the cluster", async () => {
+Deno.test("the edge proxy's unit serves its copy and its outbox after a restart without the cluster", async () => {
   const dir = await shipped();
   try {
     const [http, peer, local] = freePorts(3).map((port) => `127.0.0.1:${port}`);
@@ -199,15 +199,26 @@ Deno.test("the edge proxy's unit serves its copy after a restart without the clu
     await assertServes(http, http);
     const command = joined(read("scripts/deploy/pontoon-edge.service"))
       .find((line) => line.startsWith("ExecStart="))!
-      .replace("$PONTOON_OPTIONS", `--upstream http://${http} --prefix k --http ${local}`);
+      .replace(
+        "$PONTOON_OPTIONS",
+        `--upstream http://${http} --prefix k --http ${local} --name shop --outbox /var/lib/pontoon-outbox`,
+      );
     const args = relocate(command.split(/\s+/), dir, "", {
       "/var/lib/pontoon-edge": `${dir}/edge`,
+      "/var/lib/pontoon-outbox": `${dir}/outbox`,
     });
     for (const isOffline of [false, true]) {
       if (isOffline) await node.stop();
       await using edge = startNode(dir, args);
       await edge.ready(local);
       assertEquals(await (await fetch(`http://${local}/key/k?raw&consistency=stale`)).text(), "v");
+      const submitted = await fetch(`http://${local}/outbox/sale`, {
+        method: "PUT",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ then: [{ op: "increment", key: "sold" }] }),
+      });
+      const { id, repeat } = await submitted.json();
+      assertEquals([id, repeat], ["sale", isOffline ? "same" : undefined]);
       await edge.stop();
     }
   } finally {

@@ -7,9 +7,10 @@
 //   which replaces `<name>` in later commands. A quoted argument may span lines.
 //
 // A command that ends in `&` keeps running once it has printed its output. Any other command must
-// exit with 0. Three words on the opening fence change that for all commands of a block:
+// exit with 0. These words on the opening fence apply to all commands of a block:
 //
 // - `exit-code=N` expects that exit code.
+// - `exact` lets a number match only itself.
 // - `repeat` lets a command fail, or print something else, at first.
 // - `cluster=stopped` stops the cluster first, as by Ctrl-C.
 
@@ -25,6 +26,8 @@ export interface CommandStep {
   readonly exitCode: number;
   /** Expected standard output. Undefined if the page does not show it. */
   readonly output: string | undefined;
+  /** Whether the numbers in `output` are the only correct ones. */
+  readonly isExact?: boolean;
   /** Whether the reader repeats the command until it gives the expected result. */
   readonly isRepeated?: boolean;
   /** Whether the reader has stopped the cluster. */
@@ -36,12 +39,14 @@ export type Step = SaveStep | CommandStep;
 function parseBlock({ language, file, info = "", source }: CodeBlock): Step[] {
   if (file !== undefined) return [{ file, source }];
   const exitCode = Number(/\bexit-code=(\d+)/.exec(info)?.[1] ?? 0);
+  const isExact = /\bexact\b/.test(info);
   const isRepeated = /\brepeat\b/.test(info);
   const isOffline = /\bcluster=stopped\b/.test(info);
   const toStep = (command: string, output?: string) => ({
     command,
     exitCode,
     output,
+    isExact,
     isRepeated,
     isOffline,
   });
@@ -70,12 +75,13 @@ export function parseSteps(blocks: readonly CodeBlock[]): Step[] {
 }
 
 /** Returns a pattern for the output that a page shows. The amount of white space is ignored. */
-export function outputPattern(shown: string): RegExp {
+export function outputPattern(shown: string, isExact = false): RegExp {
   const parts = shown.trim().split(/(\s*…\s*|\s+|<[a-z]+>|\d+(?:,\d{3})*)/).map((part, index) => {
     if (index % 2 === 0) return part.replaceAll(/[\\^$.*+?()[\]{}|]/g, "\\$&");
     if (part.includes("…")) return "[^]*";
     if (part.startsWith("<")) return `(?${part}[^\\s",}]+)`;
-    return /\d/.test(part) ? "\\d+(?:,\\d{3})*" : "\\s+";
+    if (!/\d/.test(part)) return "\\s+";
+    return isExact ? part : "\\d+(?:,\\d{3})*";
   });
   return new RegExp(`^\\s*${parts.join("")}\\s*$`);
 }

@@ -21,9 +21,16 @@ Deno.test("a block that would not run is rejected", () => {
 
 Deno.test("a console block yields commands with their output and its fence's expectations", () => {
   const shown = block("console", "$ a \\\n  b\nx\n$ c\n");
-  assertEquals(parseSteps([{ ...shown, info: " exit-code=1 repeat cluster=stopped" }]), [
-    { command: "a b", exitCode: 1, output: "x\n", isRepeated: true, isOffline: true },
-    { command: "c", exitCode: 1, output: "", isRepeated: true, isOffline: true },
+  assertEquals(parseSteps([{ ...shown, info: " exit-code=1 exact repeat cluster=stopped" }]), [
+    {
+      command: "a b",
+      exitCode: 1,
+      output: "x\n",
+      isExact: true,
+      isRepeated: true,
+      isOffline: true,
+    },
+    { command: "c", exitCode: 1, output: "", isExact: true, isRepeated: true, isOffline: true },
   ]);
 });
 
@@ -35,12 +42,19 @@ Deno.test("expected output varies only in numbers, white space and ellipses", ()
   assert(!outputPattern("").test("text"));
 });
 
+Deno.test("exact output allows no other number", () => {
+  assertEquals(["97\n", "98", "197"].filter((text) => outputPattern("97", true).test(text)), [
+    "97\n",
+  ]);
+});
+
 Deno.test("a quoted argument may span lines", () => {
   assertEquals(parseSteps([block("console", "$ a '{\n  1}'\nit's done\n")]), [
     {
       command: "a '{\n  1}'",
       exitCode: 0,
       output: "it's done",
+      isExact: false,
       isRepeated: false,
       isOffline: false,
     },

@@ -145,14 +145,14 @@ export class Terminal implements AsyncDisposable {
     });
   }
 
-  async #run({ command, exitCode, output }: CommandStep): Promise<void> {
+  async #run({ command, exitCode, output, isExact }: CommandStep): Promise<void> {
     const result = await this.#prepare(command).output();
     const [stdout, stderr] = [result.stdout, result.stderr].map((bytes) =>
       new TextDecoder().decode(bytes)
     );
     const transcript = `$ ${command}\n${stdout}${stderr}`;
     assertEquals(result.code, exitCode, transcript);
-    if (output !== undefined) assert(this.#match(stdout, output), transcript);
+    if (output !== undefined) assert(this.#match(stdout, output, isExact), transcript);
     this.#lastOutput = stdout;
   }
 
@@ -190,8 +190,8 @@ export class Terminal implements AsyncDisposable {
   }
 
   /** Returns whether `actual` is the output that a page shows, and records its placeholders. */
-  #match(actual: string, shown: string): boolean {
-    const match = outputPattern(shown).exec(actual);
+  #match(actual: string, shown: string, isExact = false): boolean {
+    const match = outputPattern(shown, isExact).exec(actual);
     Object.assign(this.#values, match?.groups);
     return match !== null;
   }

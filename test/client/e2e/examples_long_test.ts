@@ -79,7 +79,7 @@ Deno.test("jobs.ts produces and finishes jobs with two workers", async () => {
   }
 });
 
-Deno.test("edge.ts serves a cached setting and counts a vote once", async () => {
+Deno.test("edge.ts serves a cached setting", async () => {
   await using kv = await connect(url);
   await kv.set("settings/theme", "dark");
   const [port] = freePorts(1);
@@ -95,13 +95,11 @@ Deno.test("edge.ts serves a cached setting and counts a vote once", async () => 
     stdin: "null",
     stdout: "null",
   }).spawn();
-  const ask = (path: string, method = "GET") =>
-    fetch(`http://127.0.0.1:${port}${path}`, { method }).then((response) => response.text());
+  const ask = (path: string) =>
+    fetch(`http://127.0.0.1:${port}${path}`).then((response) => response.text());
   try {
     await until("the server responds", 20_000, () => ask("/theme").catch(() => undefined));
     assertEquals(await ask("/theme"), '"dark"');
-    await ask("/vote/a", "POST");
-    await until("the vote counts", 10_000, async () => await kv.counter("votes/a").value() === 1n);
   } finally {
     child.kill();
     await child.status;

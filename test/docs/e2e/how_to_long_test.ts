@@ -91,6 +91,22 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     const site = codeBlocks(`${FOLDER}read-replicas.md`).slice(0, 2);
     for (const step of parseSteps(site)) await terminal.perform(step);
   },
+  "offline-writes": async (terminal) => {
+    const commands = listCommands("offline-writes");
+    for (const command of commands.slice(0, -1)) await run(terminal, command);
+    await run(terminal, `deno task cluster --nodes 1 --token-file ${terminal.dir}/tokens.json`);
+    await run(terminal, commands.at(-1)!.replace("https://a.example", "http://127.0.0.1:7001"));
+    const submit = (key: string, output: string) =>
+      terminal.perform({
+        command: `curl -X PUT 'http://127.0.0.1:7101/outbox/sales/17/${key}?wait=60' ` +
+          `--oauth2-bearer "$(cat till.token)" --json '{"then":[{"op":"increment","key":"${key}"}]}'`,
+        exitCode: 0,
+        output,
+        isRepeated: true,
+      });
+    await submit("stock/tea", '{…"state":"applied"…}');
+    await submit("prices/tea", '{…"code":"forbidden"…}');
+  },
   "tiering": async (terminal) => {
     const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;
     await awaitReady(await new Machines(terminal).start(command));

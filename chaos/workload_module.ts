@@ -46,7 +46,7 @@ export interface HttpResponse {
 
 /** A node, at the addresses that the system's own clients use. */
 export interface Member {
-  /** `n1`, `n2`, … */
+  /** `n1`, `n2`, …, or the name of an edge proxy. */
   readonly name: string;
   readonly host: string;
   /** The main client port. */
@@ -55,7 +55,10 @@ export interface Member {
   readonly ports: Readonly<Record<string, number>>;
 }
 
-/** A client's node, and its cluster. */
+/**
+ * A client's node, and its cluster. With `--edge`, the node of a generated operation is its client's
+ * edge proxy, which is also the only member.
+ */
 export interface WorkloadNode extends Member {
   /**
    * `host:port`. In a workload without `openClient`, it is the runner's gateway to the node if the
@@ -64,6 +67,8 @@ export interface WorkloadNode extends Member {
   readonly address: string;
   /** All nodes, including this one. */
   readonly members: readonly Member[];
+  /** The proxies of `--edge`. They start after the setup. */
+  readonly edges: readonly Member[];
 }
 
 /** The node to which the runner sends an operation. */
@@ -81,6 +86,8 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
   extends WorkloadChecks<Input, Output> {
   /** The kinds that `generate` yields. A run holds only if enough of each kind succeed. */
   readonly kinds: readonly string[];
+  /** The prefixes that the proxies of `--edge` copy, and so can serve offline. */
+  readonly edgePrefixes?: readonly string[];
   /**
    * Connects one client, with any library. The client stays on `node`, and performs one operation at
    * a time. As in Jepsen, the runner replaces it after an operation that throws or times out.
@@ -108,7 +115,10 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
    * is an ordinary rejection, as of a held lock, after which the client is not replaced.
    */
   perform(input: Input, node: Connection<Client>): Output | Promise<Output>;
-  /** Returns the reads that follow the last heal. Each goes to every node, until it succeeds. */
+  /**
+   * Returns the reads that follow the last heal, and the delivery of the proxies' outboxes. Each goes
+   * to every node, until it succeeds.
+   */
   finalReads?(history: readonly HistoryEntry<Input, Output>[]): readonly Input[];
   /** Returns writes that must each succeed after the final reads. They are not in the history. */
   finalWrites?(history: readonly HistoryEntry<Input, Output>[]): readonly Input[];

@@ -7,6 +7,7 @@
 import { type AnomalyKind, UNNAMED } from "../check/anomalies.ts";
 import { BYPASS_CHECK } from "../check/bypass.ts";
 import { EXIT_CHECK, SERVICE_CHECK } from "../check/coverage_checks.ts";
+import { EDGE_BYPASS_CHECK } from "../check/edge_bypass.ts";
 import { METASTABLE } from "../check/goodput.ts";
 import type { RunResults } from "../check/run_record.ts";
 import { type Campaign, type FinishedRun, listFinished, listWorkloads } from "./campaign.ts";
@@ -36,6 +37,8 @@ export interface Evidence {
 
 /** Anomalies that are a loss of service, and so explain the failed checks of the service. */
 const OUTAGES: readonly string[] = ["no recovery", "unreadable data", METASTABLE];
+/** Checks whose failure no outage explains. */
+const UNEXPLAINED: readonly string[] = [BYPASS_CHECK, EDGE_BYPASS_CHECK, EXIT_CHECK];
 
 export function listAnomalies(
   { valid, anomalies, options, reason }: RunResults,
@@ -60,7 +63,7 @@ function findSymptom(
   if (crashed) return "the runner or a workload failed";
   const hasOutage = anomalies.some(({ anomaly }) => OUTAGES.includes(anomaly));
   const gate = gates.find(({ name, passed, isSymptom }) =>
-    !passed && (name === BYPASS_CHECK || name === EXIT_CHECK || isSymptom && !hasOutage)
+    !passed && (UNEXPLAINED.includes(name) || isSymptom && !hasOutage)
   );
   return gate && `coverage check failed: ${gate.name} (${gate.detail})`;
 }

@@ -12,6 +12,7 @@ import { PARTITION_SITE } from "../nemeses/sites.ts";
 import type { RunOptions } from "../options.ts";
 import type { Ability, Feature, Site } from "../types.ts";
 import { rankWorkloads } from "../workloads/mod.ts";
+import { tillsWorkload } from "../workloads/tills.ts";
 
 interface Step
   extends
@@ -31,8 +32,11 @@ const BRIEF_PAUSE_MS = [400, 700] as const;
 const REGISTERS = ["register", "cas-register"];
 /** The site of the step that cuts one off, unless the command line names sites. */
 const SITE: Site = { name: "asia", roundTripMs: 150 };
-/** The site of that step's edge proxy. */
-const EDGE: Site = { name: "shop", roundTripMs: 40, bytesPerSecond: 250_000 };
+/** The edge proxies of the step with tills, unless the command line names any. */
+const SHOPS: readonly Site[] = [
+  { name: "shop", roundTripMs: 40, bytesPerSecond: 250_000 },
+  { name: "kiosk", roundTripMs: 10 },
+];
 
 /** Forces a failover, leaves a follower behind, and crashes one node and then all. */
 const TOUR: Step = {
@@ -189,6 +193,15 @@ const SINGLE_NODE_STEPS: readonly Step[] = [
   POWER_CUTS,
 ];
 
+/** The tills have a run of their own. The proxies' faults come on top of those at the nodes. */
+const TILLS: Step = {
+  nemeses: ["kill-leader", "partition-leader", "pause-leader", "kill-all"],
+  schedule: "sequential",
+  timeLimitMs: 10_000,
+  faultMs: [500, 1000],
+  quietMs: BRIEF_PAUSE_MS,
+};
+
 /** Clients per node. At this number, each node has a client that only reads. */
 const CLIENTS_PER_NODE = 6;
 /** A run with more workloads than this gets a higher rate, so that each has enough calls. */
@@ -273,8 +286,7 @@ export function planSeries(series: SeriesPlan, features: readonly Feature[]): Ru
       ...step,
       workload: chosen.join("+"),
       nemeses,
-      ...nemeses.includes(PARTITION_SITE.name) &&
-        { sites: base.sites ?? [SITE], edges: base.edges ?? [EDGE] },
+      ...nemeses.includes(PARTITION_SITE.name) && { sites: base.sites ?? [SITE] },
       rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
       ...(!chosen.includes("api") &&
         { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),
@@ -291,6 +303,14 @@ export function planSeries(series: SeriesPlan, features: readonly Feature[]): Ru
   const runs = steps.flatMap((step) => plan(step, combinable.length > 0 ? combinable : names));
   if (names.includes("api") && combinable.length > 0) {
     runs.splice(1, 0, ...plan(steps[0]!, ["api"]));
+  }
+  // A command line that names workloads gets only those. The proxies' faults would break a promise of
+  // availability.
+  const isOpen = (series.workloads ?? base.consistency ?? base.availability) === undefined;
+  if (isOpen && abilities.includes("sites")) {
+    const step = base.nodes === 1 ? SINGLE_NODE_STEPS[0]! : TILLS;
+    const edges = base.edges ?? SHOPS;
+    runs.push(...plan(step, [tillsWorkload.name]).map((run) => ({ ...run, edges })));
   }
   return runs.filter(({ nemeses }) => nemeses.length > 0)
     .flatMap((run) => Array<RunOptions>(repeats).fill(run))

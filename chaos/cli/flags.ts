@@ -5,9 +5,9 @@ import { parseChoice, UsageError } from "../base/flag_values.ts";
 import { MAELSTROM_FLAGS } from "../maelstrom/flags.ts";
 import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
 import type { ClientHabit } from "../workloads/clients.ts";
-import { WORKLOADS } from "../workloads/mod.ts";
+import { EDGE_WORKLOADS, WORKLOADS } from "../workloads/mod.ts";
 
-export const WORKLOAD_NAMES = WORKLOADS.map(({ name }) => name);
+export const WORKLOAD_NAMES = [...WORKLOADS, ...EDGE_WORKLOADS].map(({ name }) => name);
 export const MESSAGE_WORKLOAD_NAMES = MAELSTROM_WORKLOADS.map(({ name }) => name);
 /** The combination that exposes split brain, premature acknowledgement and dirty reads fastest. */
 export const NEMESIS_DEFAULT = "kill+partition";

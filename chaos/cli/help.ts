@@ -33,7 +33,8 @@ Usage: deno task chaos [options]
                      round trip; NAME=MS,5mbit also limits its bandwidth; repeatable;
                      adds ${PARTITION_SITE.name} to the default nemeses                [none]
   --edge NAME=MS     add an edge proxy to pontoon, behind a line as for --site; it is
-                     cut off and killed every few seconds; repeatable           [none]
+                     cut off and killed every few seconds; tills and a workload
+                     of your own run there, with an outbox; repeatable  [none]
   --workload A,B     workloads to run, or "${EACH}"; A+B runs both in one cluster;
                      ./mine.ts is a workload of your own
                      [register; all that apply with --consistency, in a series,

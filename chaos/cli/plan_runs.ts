@@ -9,7 +9,13 @@ import { powerObstacle } from "../systems/mod.ts";
 import { CommandLineError } from "../systems/program/shell_split.ts";
 import { type Capabilities, isModulePath } from "../systems/capabilities.ts";
 import type { Ability, Nemesis } from "../types.ts";
-import { findWorkload, isRunnable, rankWorkloads, WORKLOADS } from "../workloads/mod.ts";
+import {
+  EDGE_WORKLOADS,
+  findWorkload,
+  isRunnable,
+  rankWorkloads,
+  WORKLOADS,
+} from "../workloads/mod.ts";
 import { validateConsistencyModel } from "../workloads/weak_consistency.ts";
 import {
   EACH,
@@ -88,6 +94,7 @@ export function planRuns(
   const repeats = parseInteger(flags["test-count"] ?? flags.runs, "runs");
   const runs: RunOptions[] = [];
   for (const workload of workloads) {
+    validateEdges(workload, base);
     for (const nemeses of parseNemeses(nemesis, abilities, defined, declared)) {
       for (let i = 0; i < repeats; i++) {
         const promise = parseConsistency(flags.consistency, workload);
@@ -104,6 +111,18 @@ export function planRuns(
   }
   const notes = nemesis === EACH ? describeOmittedFaults(abilities) : [];
   return { runs, workloads, repeats, isOpen, runsAll, notes };
+}
+
+function validateEdges(workload: string, { edges, availability }: BaseOptions): void {
+  const needy = EDGE_WORKLOADS.find(({ name }) => workload.split("+").includes(name));
+  if (edges === undefined) {
+    if (needy) throw new UsageError(`--workload ${needy.name} requires an --edge, such as shop=40`);
+  } else if (availability !== undefined && findWorkload(workload).edgePrefixes !== undefined) {
+    throw new UsageError(
+      `--availability cannot be used with --edge and the workload ${workload}: ` +
+        "its calls go to a proxy, which is killed every few seconds",
+    );
+  }
 }
 
 /** Names the nemeses that `--nemesis each` has no run for. */

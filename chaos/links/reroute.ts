@@ -12,11 +12,13 @@ import { Socket } from "node:net";
 export type Routes = Readonly<Record<string, string>>;
 
 let routes: Routes = {};
+let dialListener: ((address: string) => void) | undefined;
 const exemption = new AsyncLocalStorage<true>();
 
 function findRoute(host: unknown, port: unknown): { host: string; port: number } | undefined {
   if (exemption.getStore()) return undefined;
   const name = host === undefined || host === "localhost" ? "127.0.0.1" : host;
+  dialListener?.(`${name}:${port}`);
   const [proxyHost, proxyPort] = routes[`${name}:${port}`]?.split(":") ?? [];
   return proxyHost === undefined ? undefined : { host: proxyHost, port: Number(proxyPort) };
 }
@@ -35,9 +37,14 @@ function rerouteArguments(args: unknown[]): void {
   if (route !== undefined) args.splice(0, hasHost ? 2 : 1, route.port, route.host);
 }
 
-/** Reroutes `node:net` and `Deno.connect` from now on. Call it at most once. */
-export function rerouteConnections(given: Routes): void {
+/**
+ * Reroutes `node:net` and `Deno.connect` from now on. Call it at most once.
+ *
+ * @param onDial called with the original HOST:PORT of each connection and each rerouted `fetch`
+ */
+export function rerouteConnections(given: Routes, onDial?: (address: string) => void): void {
   routes = given;
+  dialListener = onDial;
   const [connectSocket, connectDeno] = [Socket.prototype.connect, Deno.connect];
   Socket.prototype.connect = function (this: Socket, ...args: unknown[]) {
     rerouteArguments(args);

@@ -1,26 +1,30 @@
-// Checked background load for `--edge`: a real edge proxy behind a line of its own. Besides the
-// run's faults at the nodes, its line is cut every few seconds, and it is killed during each cut.
+// Checked background load for an edge proxy of `--edge`. Besides the run's faults at the nodes, its
+// line loses responses and is cut every few seconds, and the proxy is killed during each cut.
 //
 // - A writer at home replaces a pair of keys in one transaction. The proxy must show both at one
 //   revision, with home's value, no older than `maxStaleness`, and never at a lower revision.
 // - A writer at the site increments a new key each time. A key must never exceed 1, must exist
 //   after a success, and must not exist after the outcome "none".
 
-import { dirname } from "node:path";
-import { EdgeProcess } from "../../scripts/support/edge_process.ts";
-import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import { sleep, sleepUnlessAborted, until } from "../base/sleep.ts";
 import type { CoverageCheck } from "../check/coverage_checks.ts";
-import { takePorts } from "../systems/ports.ts";
-import type { Random, Site, System } from "../types.ts";
-import type { Violation } from "../workloads/types.ts";
+import type { EdgeProxy } from "../systems/edge_proxy.ts";
+import type { Random, System } from "../types.ts";
+import type { EdgeEndpoint, Violation } from "../workloads/types.ts";
+import { awaitDelivery, type OutboxStatus } from "./outbox_delivery.ts";
 
 const INTERVAL_MS = 50;
 const TIMEOUT_MS = 4000;
 const START_MS_MAX = 60_000;
 const MAX_STALENESS_MS = 1000;
 /** Range of the time for which the line is up. */
-const QUIET_MS = [1500, 4000] as const;
+const QUIET_MS = [1500, 2000] as const;
+/** Longest further wait for a paused delivery. */
+const RESUME_MS_MAX = 2000;
+/** Time for which responses are lost, beyond one round trip. */
+const LOST_RESPONSES_MS = 200;
+/** Longest time from then until the cut. The running proxy may or may not have recovered by then. */
+const BEFORE_CUT_MS_MAX = 700;
 
 interface Reply {
   /** 0 if there was no response. */
@@ -30,6 +34,8 @@ interface Reply {
   readonly value?: unknown;
   readonly keys?: readonly { key: string; value: unknown; revision: number }[];
   readonly cursor?: string;
+  readonly entries?: readonly unknown[];
+  readonly outbox?: OutboxStatus;
 }
 
 async function call(address: string, path: string, document?: unknown): Promise<Reply> {
@@ -50,48 +56,58 @@ async function call(address: string, path: string, document?: unknown): Promise<
 
 export class EdgeLoad {
   readonly violations: Violation[] = [];
+  /** Traffic between the workload and the proxy during the faults. Undefined until they end. */
+  workloadBytes: number | undefined;
   readonly #system: System;
-  readonly #site: Site;
+  readonly #proxy: EdgeProxy;
+  readonly #name: string;
   readonly #random: Random;
-  readonly #root: string;
+  readonly #workloadPrefixes: readonly string[] | undefined;
   /** The copied prefix, which has the pair, and the prefix of the site's own writes. */
   readonly #prefixes: { readonly pair: string; readonly sales: string };
-  readonly #resources = new AsyncDisposableStack();
   /** The acknowledged writes of the pair, oldest first. */
   readonly #written: { revision: number; value: number; atMs: number }[] = [];
   /** The result of each of the site's writes, by its number. */
   readonly #sales: ("ok" | "none" | "unknown")[] = [];
-  readonly #counts = { reads: 0, bounded: 0, offlineStarts: 0 };
-  #running: { address: string; proxy: EdgeProcess; links: ProxyLinks } | undefined;
+  readonly #counts = { reads: 0, bounded: 0, offlineStarts: 0, backlogStarts: 0 };
+  #isOutboxUsed = false;
   #nextValue = 0;
   #shownRevision = 0;
 
-  /** @param root the checkout to run the proxy from, which may have a mutant */
-  constructor(system: System, site: Site, random: Random, root: string) {
-    this.#root = root;
+  /** @param workloadPrefixes the prefixes to copy for the workload, if it runs at the proxy */
+  constructor(
+    system: System,
+    proxy: EdgeProxy,
+    random: Random,
+    workloadPrefixes: readonly string[] | undefined,
+  ) {
+    const { name } = proxy.site;
     this.#system = system;
-    this.#site = site;
+    this.#proxy = proxy;
+    this.#name = name;
     this.#random = random;
-    this.#prefixes = { pair: `edge-${site.name}/pair/`, sales: `edge-${site.name}/sales/` };
+    this.#workloadPrefixes = workloadPrefixes;
+    this.#prefixes = { pair: `edge-${name}/pair/`, sales: `edge-${name}/sales/` };
+  }
+
+  /** The proxy as a workload sees it. */
+  get endpoint(): EdgeEndpoint {
+    return { name: this.#name, address: this.#proxy.workloadAddress };
+  }
+
+  get #hasOutbox(): boolean {
+    return this.#workloadPrefixes !== undefined;
   }
 
   /** Starts the proxy, and waits until it has a copy. */
   async start(): Promise<void> {
-    const { nodes } = this.#system;
-    const site = this.#site;
-    const [address, ...upstreams] = takePorts(nodes.length + 1).map((port) => `127.0.0.1:${port}`);
-    const line = nodes.map(({ name, http }, i) => (
-      { from: site.name, to: name, listen: upstreams[i], target: http, framed: false }
-    )).map((link) => ({ ...link, sites: { from: site } }));
-    const links = this.#resources.adopt(await ProxyLinks.start(line, 1), (one) => one.close());
-    const proxy = this.#resources.use(
-      new EdgeProcess(`${dirname(nodes[0].dataDir)}/edge-${site.name}`, [
-        ...["--name", site.name, "--http", address],
-        ...["--upstream", upstreams.join(","), "--prefix", this.#prefixes.pair],
-      ], { root: this.#root, logFile: `${dirname(nodes[0].logFile)}/edge-${site.name}.log` }),
-    );
-    this.#running = { address, proxy, links };
-    await until(`the edge proxy ${site.name} has a copy`, START_MS_MAX, () => this.#catchUp());
+    const prefixes = [this.#prefixes.pair, ...this.#workloadPrefixes ?? []];
+    await this.#proxy.start(this.#system.nodes, prefixes, this.#hasOutbox);
+    await until(`the edge proxy ${this.#name} has a copy`, START_MS_MAX, () => {
+      const exit = this.#proxy.describeExit();
+      if (exit !== undefined) throw new Error(`Cannot start the edge proxy ${this.#name}: ${exit}`);
+      return this.#catchUp();
+    });
   }
 
   /** Runs the clients and the proxy's own faults until `stopped` returns true. */
@@ -108,17 +124,31 @@ export class EdgeLoad {
       repeat(() => this.#readPair(MAX_STALENESS_MS)),
       repeat(() => this.#sell()),
       repeat(
-        () => this.#restartOffline(),
+        () => this.#disrupt(),
         () => QUIET_MS[0] + this.#random() * (QUIET_MS[1] - QUIET_MS[0]),
       ),
     ]);
+    this.workloadBytes = await this.#proxy.countWorkloadBytes();
+  }
+
+  /** Waits until the outbox is delivered. Returns false if the proxy has failed to deliver it. */
+  async deliver(patienceMs: number, interrupted: () => boolean): Promise<boolean> {
+    if (!this.#hasOutbox) return true;
+    const stall = await awaitDelivery({
+      readOutbox: () => this.#readOutbox(),
+      forwardWrite: () => this.#sell(),
+      stopped: () => interrupted() || this.#reportExit(),
+    }, patienceMs).catch((cause) => {
+      throw new Error(`at the edge proxy ${this.#name}, ${cause.message}`, { cause });
+    });
+    if (stall !== undefined) this.#report("no recovery", stall);
+    this.#isOutboxUsed = !!(await call(this.#proxy.address, "/outbox?limit=1")).entries?.length;
+    return stall === undefined && !this.#reportExit();
   }
 
   /** Requires that the copy catches up within `timeoutMs`, and checks the site's writes. */
   async finish(timeoutMs: number): Promise<void> {
-    const upstreams = this.#running!.links.all.map(({ to }) => to);
-    // The proxy knows only the first members.
-    if (this.#system.nodes.some(({ name }) => upstreams.includes(name))) {
+    if (this.#system.nodes.some(({ name }) => this.#proxy.upstreams.includes(name))) {
       await until("the copy catches up", timeoutMs + START_MS_MAX, () => this.#catchUp())
         .catch(() => this.#report("no recovery", "the copy stayed behind after the last heal"));
     }
@@ -145,16 +175,19 @@ export class EdgeLoad {
   }
 
   close(): Promise<void> {
-    return this.#resources.disposeAsync();
+    return this.#proxy.close();
   }
 
   get coverageCheck(): CoverageCheck {
-    const { reads, bounded, offlineStarts } = this.#counts;
+    const { reads, bounded, offlineStarts, backlogStarts } = this.#counts;
     const sales = this.#sales.filter((result) => result === "ok").length;
+    const [kept, restarts] = this.#isOutboxUsed
+      ? ["its copy and pending entries", backlogStarts]
+      : ["its copy", offlineStarts];
     return {
-      name: `the edge proxy ${this.#site.name} served its copy after a restart without its line`,
-      passed: offlineStarts > 0,
-      detail: `${offlineStarts} such restarts, ${reads} reads, of which ${bounded} had a bound, ` +
+      name: `the edge proxy ${this.#name} had ${kept} after a restart without its line`,
+      passed: restarts > 0,
+      detail: `${restarts} such restarts, ${reads} reads, of which ${bounded} had a bound, ` +
         `and ${sales} forwarded writes`,
     };
   }
@@ -166,7 +199,7 @@ export class EdgeLoad {
 
   async #writePair(): Promise<boolean> {
     const value = this.#nextValue++;
-    const tag = `${this.#prefixes.pair}{${this.#site.name}}`;
+    const tag = `${this.#prefixes.pair}{${this.#name}}`;
     const then = ["left", "right"].map((side) => ({ op: "put", key: tag + side, json: value }));
     const { status, revision } = await call(this.#pickNode(), "/txn", { then });
     if (status === 200) this.#written.push({ revision: revision!, value, atMs: performance.now() });
@@ -178,7 +211,7 @@ export class EdgeLoad {
     if (!await this.#writePair()) return false;
     const { revision } = this.#written.at(-1)!;
     for (const endMs = performance.now() + TIMEOUT_MS; performance.now() < endMs;) {
-      if ((await call(this.#running!.address, "/health/ready")).status === 200) {
+      if ((await call(this.#proxy.address, "/health/ready")).status === 200) {
         await this.#readPair();
       }
       if (this.#shownRevision >= revision) return true;
@@ -194,7 +227,7 @@ export class EdgeLoad {
       : this.#written.findLast(({ atMs }) => atMs < performance.now() - boundMs)?.revision ?? 0;
     const bound = boundMs === undefined ? "" : `&maxStaleness=${boundMs}`;
     const path = `/keys?prefix=${this.#prefixes.pair}&consistency=stale${bound}`;
-    const { status, keys: [left, right] = [] } = await call(this.#running!.address, path);
+    const { status, keys: [left, right] = [] } = await call(this.#proxy.address, path);
     if (status === 0) return false;
     if (status !== 200) {
       if (boundMs === undefined) this.#report("lost copy", `a stale read got status ${status}`);
@@ -220,32 +253,54 @@ export class EdgeLoad {
     return true;
   }
 
-  async #sell(): Promise<void> {
+  /** Returns whether the write was acknowledged. */
+  async #sell(): Promise<boolean> {
     const key = encodeURIComponent(this.#prefixes.sales + this.#sales.length);
-    const { status, outcome } = await call(this.#running!.address, `/key/${key}/increment`, {
+    const { status, outcome } = await call(this.#proxy.address, `/key/${key}/increment`, {
       by: 1,
     });
     const isApplied = status >= 200 && status < 300;
     this.#sales.push(isApplied ? "ok" : outcome === "none" ? "none" : "unknown");
+    return isApplied;
   }
 
-  async #restartOffline(): Promise<void> {
-    const { proxy, links } = this.#running!;
-    await links.set(links.all, { kind: this.#random() < 0.5 ? "blackhole" : "reset" });
+  async #readOutbox(): Promise<OutboxStatus | undefined> {
+    return (await call(this.#proxy.address, "/health/ready")).outbox;
+  }
+
+  /** Loses responses, and then kills the proxy during a cut. */
+  async #disrupt(): Promise<void> {
+    const proxy = this.#proxy;
+    // A proxy that still searches for its position would lose only the response to a read.
+    const endMs = performance.now() + RESUME_MS_MAX;
+    while ((await this.#readOutbox())?.problem && performance.now() < endMs) {
+      await sleep(INTERVAL_MS);
+    }
+    await proxy.loseResponses();
+    await sleep(LOST_RESPONSES_MS + proxy.site.roundTripMs);
+    await proxy.heal();
+    await sleep(this.#random() * BEFORE_CUT_MS_MAX);
+    await proxy.cutLine(this.#random() < 0.5 ? "blackhole" : "reset");
     // Some cuts outlast the bound of the reads.
     await sleep(this.#random() * 2 * MAX_STALENESS_MS);
-    const { exit } = proxy.process!;
-    if (exit !== undefined) this.#report("crash", `the proxy exited with code ${exit.code}`);
-    await proxy.stop("SIGKILL");
-    proxy.start();
+    this.#reportExit();
+    await proxy.restart();
     await until("the edge proxy restarts", START_MS_MAX, () => this.#readPair());
     this.#counts.offlineStarts++;
-    await links.heal();
+    if ((await this.#readOutbox())?.pending) this.#counts.backlogStarts++;
+    await proxy.heal();
+  }
+
+  /** Returns whether the proxy has exited by itself. */
+  #reportExit(): boolean {
+    const exit = this.#proxy.describeExit();
+    if (exit !== undefined) this.#report("crash", exit);
+    return exit !== undefined;
   }
 
   #report(anomaly: string, message: string): void {
     if (this.violations.some((one) => one.anomaly === anomaly)) return;
-    const at = `at the edge proxy ${this.#site.name}`;
+    const at = `at the edge proxy ${this.#name}`;
     this.violations.push({ anomaly, message: `${at}, ${message}`, calls: [] });
   }
 }

@@ -51,6 +51,7 @@ import { MEMORY_MUTANTS } from "./catalogue/memory.ts";
 import { PARTIAL_FAILURE_MUTANTS } from "./catalogue/partial_failures.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
 import { TIERING_MUTANTS } from "./catalogue/tiering.ts";
+import { TILL_MUTANTS } from "./catalogue/tills.ts";
 import { TOOL_MUTANTS } from "./catalogue/tools.ts";
 import type { Mutant } from "./types.ts";
 
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FOLLOWER_READ_MUTANTS,
   ...READ_REPLICA_MUTANTS,
   ...EDGE_MUTANTS,
+  ...TILL_MUTANTS,
   ...REPLICA_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...CHECKPOINT_MUTANTS,

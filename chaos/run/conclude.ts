@@ -4,6 +4,7 @@
 import { seededRandom } from "../base/random.ts";
 import { hideSecrets } from "../base/secrets.ts";
 import { type CheckResult, checkRunInWorker } from "../check/check.ts";
+import { checkEdgeBypass } from "../check/edge_bypass.ts";
 import { listGoodputFigures } from "../check/goodput.ts";
 import {
   judgeAfterWorkloadError,
@@ -126,9 +127,14 @@ export async function conclude(
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
   const damaged = prepared === undefined ? [] : listDamagedNodes(prepared);
-  const distant = [...prepared?.siteClients ?? [], ...prepared?.edges ?? []];
+  const edges = prepared?.edges ?? [];
+  const distant = [...prepared?.siteClients ?? [], ...edges];
   const loads = [prepared?.coldData, prepared?.readReplicas, ...distant]
     .filter((load) => load !== undefined);
+  const edgeBypass = checkEdgeBypass(
+    (run.parts ?? [{ run }]).flatMap((part) => part.run.edgeUse ?? []),
+    edges.map(({ workloadBytes }) => workloadBytes),
+  );
   const interrupted = log.interrupted();
   const observed: Observations = {
     ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted },
@@ -151,7 +157,8 @@ export async function conclude(
     violations: [...loads.flatMap((load) => load.violations), ...recovered?.violations ?? []].map(
       hideSecretsOfViolation,
     ),
-    gates: [...loads.map((load) => load.coverageCheck), recovered?.unready ?? []].flat()
+    isAtEdge: edges.length > 0 && workload.edgePrefixes !== undefined,
+    gates: [edgeBypass, ...loads.map((load) => load.coverageCheck), recovered?.unready ?? []].flat()
       .map((gate) => ({ ...gate, detail: hideSecrets(gate.detail) })),
     waived: [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(evidence, part))) ??

@@ -72,8 +72,9 @@ export async function drive(
   };
 
   log.phase = "preparing";
-  await Promise.all(prepared.edges.map((edge) => edge.start()));
   await clients.decide(await run.before ?? [], "the setup calls succeed", SETUP_TIMEOUT_MS);
+  // The first copy includes what the setup has written.
+  await Promise.all(prepared.edges.map((edge) => edge.start()));
   log.phase = "running";
   clock.start();
   const healed = injectFaults(prepared, clock, () => stopped() || areFaultsOver);

@@ -17,6 +17,7 @@ import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
 import { findTraits, type Traits } from "../systems/capabilities.ts";
 import { ROOT } from "../systems/deno_command.ts";
+import { EdgeProxy } from "../systems/edge_proxy.ts";
 import { BUILT_IN_MODULES } from "../systems/external/mod.ts";
 import { createSystem } from "../systems/mod.ts";
 import { explainUnavailable } from "../systems/unavailable_faults.ts";
@@ -257,7 +258,12 @@ export async function prepare(
     ),
   );
   const edges = (options.edges ?? []).map((site, i) =>
-    new EdgeLoad(system, site, seededRandom(seed + 100 + i), root)
+    new EdgeLoad(
+      system,
+      new EdgeProxy(site, root),
+      seededRandom(seed + 100 + i),
+      workload.edgePrefixes,
+    )
   );
   const settings = {
     keys: options.keys,
@@ -268,6 +274,7 @@ export async function prepare(
       BUILT_IN_MODULES.some(({ name }) => name === system.name),
     leases: system.leases,
     routes: system.clientRoutes,
+    edges: edges.map(({ endpoint }) => endpoint),
     tellsNew,
     negativeBalances: options.negativeBalances,
     maelstrom: options.maelstrom ?? DEFAULTS,

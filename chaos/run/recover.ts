@@ -2,8 +2,9 @@
 // same time, `Patience.recoveryMs`:
 //
 // 1. Every node that served must serve again, and so must every kind of operation.
-// 2. The final reads cover every key, including those that were set aside around the faults.
-// 3. Every key is written again, through any node that accepts the write.
+// 2. Each edge proxy must deliver its outbox.
+// 3. The final reads cover every key, including those that were set aside around the faults.
+// 4. Every key is written again, through any node that accepts the write.
 //
 // A node that does not report itself ready may still serve, and may have lost data. It therefore
 // skips none of these steps, and its readiness is checked last.
@@ -99,6 +100,9 @@ async function checkData(prepared: Prepared, waived: Record<string, number>): Pr
     return endEarly([]);
   }
   await runWithoutFaults(prepared);
+  if (prepared.edges.length > 0) log.phase = "waiting for the edge proxies";
+  const delivered = prepared.edges.map((one) => one.deliver(patience.recoveryMs, log.interrupted));
+  if ((await Promise.all(delivered)).includes(false)) return endEarly([]);
   try {
     await readUntilSettled(prepared);
   } catch (cause) {

@@ -157,12 +157,14 @@ class CombinedRun implements WorkloadRun {
 
 /** Returns the workload that consists of `definitions`. */
 export function combineWorkloads(definitions: readonly WorkloadDefinition[]): WorkloadDefinition {
+  const atEdge = definitions.filter(({ edgePrefixes }) => edgePrefixes !== undefined);
   return {
     name: definitions.map(({ name }) => name).join("+"),
     summary: "several workloads on disjoint keys",
     needs: [...new Set(definitions.flatMap(({ needs }) => needs))],
     kinds: [],
     opensClients: definitions.some(({ opensClients }) => opensClients),
+    ...atEdge.length > 0 && { edgePrefixes: atEdge.flatMap(({ edgePrefixes }) => edgePrefixes!) },
     partitions: Math.max(...definitions.map(({ partitions = 1 }) => partitions)),
     load: async () => void await Promise.all(definitions.map((one) => one.load?.())),
     start: (settings) => new CombinedRun(definitions, settings),

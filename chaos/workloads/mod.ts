@@ -18,6 +18,7 @@ import { predicateWorkload } from "./predicate.ts";
 import { queueWorkload } from "./queue.ts";
 import { scanWorkload } from "./scan.ts";
 import { setWorkload } from "./set.ts";
+import { tillsWorkload } from "./tills.ts";
 import { ttlWorkload } from "./ttl.ts";
 import { txnWorkload } from "./txn.ts";
 import type { WorkloadDefinition } from "./types.ts";
@@ -45,6 +46,9 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   durabilityWorkload,
   apiWorkload,
 ];
+
+/** Workloads that need the proxies of `--edge`. No list of all workloads includes them. */
+export const EDGE_WORKLOADS: readonly WorkloadDefinition[] = [tillsWorkload];
 
 /** Returns the features that `workload` needs and that `offers` lacks. */
 export function missingFeatures(workload: Workload, offers: readonly Feature[]): Feature[] {
@@ -91,7 +95,8 @@ export function findWorkload(name: string, variant: WorkloadVariant = {}): Workl
   const { consistency, isNative } = variant;
   const native = isNative && findNativeWorkload(name, parseModel(consistency ?? ""));
   if (native) return native;
-  const found = [...WORKLOADS, ...MAELSTROM_WORKLOADS].find((workload) => workload.name === name);
+  const found = [...WORKLOADS, ...EDGE_WORKLOADS, ...MAELSTROM_WORKLOADS]
+    .find((workload) => workload.name === name);
   if (found === undefined) throw new Error(`Cannot find a workload named ${name}`);
   return consistency === undefined ? found : withConsistencyModel(found, consistency);
 }

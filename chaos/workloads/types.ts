@@ -77,6 +77,19 @@ export interface RecordedCall {
   statements?: readonly string[];
 }
 
+/** An edge proxy of `--edge`, with the HOST:PORT at which a workload reaches it. */
+export interface EdgeEndpoint {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** What the generated operations of a user's workload did, in a run with edge proxies. */
+export interface EdgeUse {
+  readonly servedCount: number;
+  /** A description of the first connection that such an operation made to a node. */
+  readonly directCall?: string | undefined;
+}
+
 export interface WorkloadSettings {
   readonly keys: number;
   /** Returns the current cluster members. */
@@ -99,6 +112,7 @@ export interface WorkloadSettings {
   readonly hasClient?: boolean;
   /** The clients' proxy for each address of a node, in a run with faults on client links. */
   readonly routes?: Routes | undefined;
+  readonly edges?: readonly EdgeEndpoint[];
   /** Returns whether the user or the series has ended the run. */
   readonly interrupted?: () => boolean;
   /** Returns the milliseconds since the start of the run. */
@@ -170,6 +184,8 @@ export interface KeyCalls {
 export interface WorkloadRun {
   /** The workloads that this one combines. Each is checked on its own calls. */
   readonly parts?: readonly WorkloadPart[];
+  /** The evidence for `checkEdgeBypass`. Only a user's workload could go around a proxy. */
+  readonly edgeUse?: EdgeUse;
   /** Gives more calls to the parts with these names. An empty list restores the even mix. */
   favour?(names: readonly string[]): void;
   /** True if a client must complete one call before it starts the next. */
@@ -245,6 +261,8 @@ export interface WorkloadDefinition extends Workload {
   readonly partitions?: number;
   /** True if the workload opens a library's clients, which may send a call to any node. */
   readonly opensClients?: boolean;
+  /** The prefixes that edge proxies copy for the workload. Absent if it ignores the proxies. */
+  readonly edgePrefixes?: readonly string[] | undefined;
   /** Returns why this installation cannot run the workload, if it cannot. */
   obstacle?(): string | undefined;
   /** Loads code that `start` needs and that would slow down the start of other workloads. */

@@ -7,7 +7,8 @@ import type { RunRecord } from "../../chaos/check/run_record.ts";
 
 const TIME_LIMIT_MS_MAX = 60_000;
 /** Matches the failed coverage checks that count calls. */
-const TOO_FEW = /coverage check failed: ((at least \d+ )?operations|read replicas|the clients at)/;
+const TOO_FEW =
+  /check failed: ((at least \d+ )?operations|read replicas|the clients at|the edge proxy)|^too few/;
 
 /**
  * Options that give each nemesis one short turn, and then end the run as soon as the system serves

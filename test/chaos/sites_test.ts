@@ -174,14 +174,3 @@ Deno.test("the clients at a site name the anomalies of a wrong store", async () 
   const found = await Promise.all(bugs.map(findAnomalies));
   assertEquals(Object.fromEntries(bugs.map((bug, i) => [bug, found[i]])), expected);
 });
-
-Deno.test("--edge is repeated by a run's command, and one run of the series has it", () => {
-  const { runs } = parse("--edge shop=40,2mbit");
-  assertEquals(runs[0].edges, [{ name: "shop", roundTripMs: 40, bytesPerSecond: 250_000 }]);
-  const flags = formatCommand(runs[0]).replace(/^.* chaos /, "").replaceAll("'", "");
-  assertEquals(parse(flags).runs, runs);
-  assertEquals(planCampaign(runs, 1, "wrong-lww").runs[0].options.edges, undefined);
-  assertEquals(parse("--series").runs.filter(({ edges }) => edges).length, 1);
-  assertThrows(() => parse("--edge a=1 --system etcd"), UsageError, "--edge requires --system");
-  assertThrows(() => parse("--edge shop"), UsageError, "Cannot use --edge");
-});

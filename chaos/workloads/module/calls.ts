@@ -3,7 +3,8 @@
 import type { HistoryEntry, Json } from "../../../checker/mod.ts";
 import type { SystemNode } from "../../types.ts";
 import type { Op } from "../../workload_module.ts";
-import type { Call, RecordedCall } from "../types.ts";
+import type { Call, EdgeEndpoint, RecordedCall } from "../types.ts";
+import type { NodesByAddress } from "./direct_calls.ts";
 import type { Target } from "./node.ts";
 import type { Performed } from "./perform.ts";
 
@@ -35,6 +36,22 @@ export function toTarget(node: SystemNode, members: readonly SystemNode[]): Targ
     ...http !== endpoint.address && { gateway: http },
     members: members.map(({ name, endpoint }) => ({ name, ...endpoint })),
   };
+}
+
+/** Returns the proxy of a client, if there is any. A client stays there, as its outbox's IDs do. */
+export function chooseEdge(
+  edges: readonly EdgeEndpoint[] = [],
+  client = 0,
+): EdgeEndpoint | undefined {
+  return edges[client % edges.length];
+}
+
+/** Returns every address at which a client could reach one of `nodes`. */
+export function listNodeAddresses(nodes: readonly SystemNode[]): NodesByAddress {
+  return Object.fromEntries(nodes.flatMap(({ name, directHttp, endpoint: { address, ports } }) => {
+    const others = Object.values(ports).map((port) => address.replace(/\d+$/, String(port)));
+    return [directHttp, address, ...others].map((one) => [one, name]);
+  }));
 }
 
 /** @param reads the kinds that change nothing */

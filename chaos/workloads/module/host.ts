@@ -20,6 +20,7 @@ import type {
 } from "../../workload_module.ts";
 import { UNPOOLED_CLIENT } from "../session.ts";
 import { ClientStreams } from "./client_streams.ts";
+import { DirectCalls } from "./direct_calls.ts";
 import {
   describeError,
   isLibraryError,
@@ -37,6 +38,7 @@ import { SystemClients } from "./system_clients.ts";
 
 const url = Deno.args[0]!;
 const clients = new SystemClients();
+const directCalls = new DirectCalls();
 let workload: Workload;
 let context: WorkloadContext;
 let inputs: InputStream | undefined;
@@ -121,8 +123,8 @@ const api: HostApi = {
   async importChecks() {
     workload = await importUserModule<Workload>(url);
   },
-  async import({ keys, seed, routes }) {
-    if (routes !== undefined) rerouteConnections(routes);
+  async import({ keys, seed, routes, hasEdges }) {
+    if (routes !== undefined || hasEdges) rerouteConnections(routes ?? {}, directCalls.noteDial);
     await api.importChecks(null);
     context = { keys, random: seededRandom(seed) };
     for (const name of ["generate", "perform"] as const) {
@@ -130,9 +132,12 @@ const api: HostApi = {
         throw new Error(`its default export must have the function ${name}`);
       }
     }
-    const { kinds, reads = [] } = workload;
+    const { kinds, reads = [], edgePrefixes = [] } = workload;
     if (!isNames(kinds) || kinds.length === 0 || !isNames(reads)) {
       throw new Error('kinds and reads must list values of f, as in kinds: ["book", "look"]');
+    }
+    if (!isNames(edgePrefixes)) {
+      throw new Error('edgePrefixes must list key prefixes, as in edgePrefixes: ["prices/"]');
     }
     resolveWorkloadModel(workload);
     if (workload.openClient !== undefined) ownClients = new OwnClients(workload);
@@ -143,17 +148,17 @@ const api: HostApi = {
         startGenerator({ keys, client, random: seededRandom(seed + 1 + client) })
       );
     }
-    return { kinds, reads, opensClients: ownClients !== undefined, isPerClient };
+    return { kinds, reads, opensClients: ownClients !== undefined, isPerClient, edgePrefixes };
   },
   setup: async () => checkInputs(workload.setup ? await workload.setup(context) : []),
   generate: ({ isRead, owner }) =>
     clientStreams?.take(owner!) ??
       (inputs ??= new InputStream(workload, startGenerator(context))).take(isRead),
-  async perform(request) {
-    const performed = await perform(request);
+  async perform({ avoided = {}, ...request }) {
+    const performed = await directCalls.watch(request.input.f, avoided, () => perform(request));
     noteResult(request.input, performed);
     if (request.owner !== undefined) clientStreams?.complete(request.owner, performed.outcome);
-    return performed;
+    return { ...performed, directCall: directCalls.first };
   },
   closeClient: async () => await ownClients?.closeAll(),
   async finalReads({ history }) {

@@ -1,5 +1,7 @@
 // Implements `--workload ./mine.ts`. All of the module's code, its checks included, runs in a host
 // process (`host.ts`), and the runner's own clients decide when and where each operation runs.
+//
+// With `--edge`, the generated operations go to the proxies. The others still go to the nodes.
 
 import { sleepUnlessAborted } from "../../base/sleep.ts";
 import type { Op } from "../../workload_module.ts";
@@ -7,13 +9,22 @@ import { extendTimeoutMs } from "../operations.ts";
 import type {
   Call,
   Conclusion,
+  EdgeEndpoint,
+  EdgeUse,
   KeyCalls,
   RecordedRun,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "../types.ts";
-import { onEveryNode, toCall, toHistory, toTarget } from "./calls.ts";
+import {
+  chooseEdge,
+  listNodeAddresses,
+  onEveryNode,
+  toCall,
+  toHistory,
+  toTarget,
+} from "./calls.ts";
 import { HANG_TIMEOUT_MS, HostProcess } from "./host_process.ts";
 import type { WorkloadDescription } from "./protocol.ts";
 
@@ -29,6 +40,7 @@ function chooseTimeoutMs(calls: RecordedRun["calls"]): number {
 
 class UserRun implements WorkloadRun {
   readonly newKey?: () => KeyCalls;
+  readonly edgeUse: { -readonly [Name in keyof EdgeUse]: EdgeUse[Name] } = { servedCount: 0 };
   readonly #path: string;
   readonly #isPerClient: boolean;
   readonly #settings: WorkloadSettings;
@@ -42,8 +54,8 @@ class UserRun implements WorkloadRun {
     this.#seed = Math.floor(settings.random() * 2 ** 32);
     this.#isPerClient = descriptions.get(path)?.isPerClient === true;
     // The runner knows none of the module's keys, so a nemesis aims its ordinary operations. It
-    // must not take those of a client's own generator.
-    if (this.#isPerClient) return;
+    // must not take those of a client's own generator, and cannot aim those that go to a proxy.
+    if (this.#isPerClient || settings.edges?.length) return;
     this.newKey = () => ({ write: this.#draw(false), read: () => this.#draw(true) });
   }
 
@@ -54,17 +66,25 @@ class UserRun implements WorkloadRun {
       keys: this.#settings.keys,
       seed: this.#seed,
       routes: this.#settings.routes,
+      hasEdges: !!this.#settings.edges?.length,
     }));
     return this.#host;
   }
 
-  #toCall(input: Op, owner?: number): Call {
-    const { hasClient = false, nodes } = this.#settings;
-    return toCall(
-      input,
-      descriptions.get(this.#path)?.reads,
-      (node) => this.#host!.ask("perform", { ...toTarget(node, nodes()), input, owner, hasClient }),
-    );
+  /** @param edge the proxy that gets the operation in place of a node */
+  #toCall(input: Op, owner?: number, edge?: EdgeEndpoint): Call {
+    const { hasClient = false, nodes, edges = [] } = this.#settings;
+    const toProxy = (one: EdgeEndpoint) => ({ ...one, isEdgeProxy: true });
+    return toCall(input, descriptions.get(this.#path)?.reads, async (node) => {
+      const target = edge === undefined
+        ? toTarget(node, nodes())
+        : { ...toProxy(edge), avoided: listNodeAddresses(nodes()) };
+      const request = { ...target, edges: edges.map(toProxy), input, owner, hasClient };
+      const performed = await this.#host!.ask("perform", request);
+      this.edgeUse.directCall ??= performed.directCall;
+      if (edge !== undefined && performed.outcome.type === "ok") this.edgeUse.servedCount++;
+      return performed;
+    });
   }
 
   #toCalls(inputs: readonly Op[]): Call[] {
@@ -72,7 +92,8 @@ class UserRun implements WorkloadRun {
   }
 
   async #draw(isRead?: boolean, owner?: number): Promise<Call> {
-    const call = this.#toCall(await (await this.#load()).ask("generate", { isRead, owner }), owner);
+    const input = await (await this.#load()).ask("generate", { isRead, owner });
+    const call = this.#toCall(input, owner, chooseEdge(this.#settings.edges, owner));
     return this.#isPerClient ? { ...call, isInSequence: true } : call;
   }
 
@@ -138,6 +159,7 @@ export function findUserWorkload(path: string): WorkloadDefinition {
     needs: [],
     kinds: descriptions.get(path)?.kinds ?? [],
     opensClients: descriptions.get(path)?.opensClients,
+    edgePrefixes: descriptions.get(path)?.edgePrefixes ?? [],
     async load() {
       if (descriptions.has(path)) return;
       const host = await HostProcess.start(path);

@@ -1,6 +1,6 @@
 // Checks that each check at a distant site finds its bug in real Pontoon processes.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { ONE_TURN, runEnough } from "../run_enough.ts";
 
 const MESSAGES = {
@@ -22,3 +22,14 @@ for (const [mutant, expected] of Object.entries(MESSAGES)) {
     assert(judgement.violations.some(({ message }) => expected.test(message)), reason);
   });
 }
+
+Deno.test("the tills find an outbox that repeats a batch whose response was lost", async () => {
+  const { valid, reason } = await runEnough({
+    ...{ system: "pontoon", mutant: "outbox-repeats-an-unanswered-batch", workload: "tills" },
+    ...{ nodes: 1, concurrency: 5, keys: 5, rate: 100, clients: "mixed", net: "proxy" },
+    ...{ nemeses: [], expect: [], timeLimitMs: 6000, seed: 1 },
+    edges: [{ name: "shop", roundTripMs: 40 }, { name: "kiosk", roundTripMs: 10 }],
+  }, true);
+  assertEquals(valid, false, reason);
+  assertMatch(reason, /^Duplicated write: sale \d+ at /);
+});

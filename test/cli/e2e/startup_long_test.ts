@@ -23,7 +23,7 @@ function kv(args) {
 }
 
 Deno.test("a command on keys loads no other command, also after global options", async () => {
-  const lines = ["get", "-e status put", "--timeout=1s -vo json rm", "-ojson --key64 scan", "txn"];
+  const lines = ["get", "-e status put", "--timeout=1s -vo json del", "-ojson --key64 scan", "txn"];
   for (const args of lines.map((line) => [...line.split(" "), "--help"])) {
     assertEquals(toWords(await kv(args)), toWords((await run(args)).out));
   }

@@ -69,13 +69,13 @@ export class LineFile {
   }
 
   /** Appends payloads without a newline in them. The file stays open until `close`. */
-  async append(payloads: readonly string[], isDurable = true): Promise<Line[]> {
+  async append(payloads: readonly string[]): Promise<Line[]> {
     if (this.#needsRepair) await this.repair();
     const file = this.#writer ??= this.open({ create: true });
     const lines = payloads.map((payload) => utf8Bytes(`\n${formatCheck(payload)} ${payload}\n`));
     this.#needsRepair = true;
     file.writeSync(lines.length === 1 ? lines[0] : concatBytes(lines), this.sizeBytes);
-    if (isDurable) await file.sync();
+    await file.sync();
     if (!this.#isLinked) await this.#disk.syncDirectory("");
     this.#isLinked = true;
     this.#needsRepair = false;

@@ -62,14 +62,12 @@ export class Progress {
   }
 
   /** Stores a mark and then applies it, even if the disk fails. Returns whether it is stored. */
-  async mark(mark: Mark, isDurable = true): Promise<boolean> {
+  async mark(mark: Mark): Promise<boolean> {
     const { reasons } = this.#unsaved;
     const sum = { ...this.#unsaved, ...mark };
     this.#unsaved = reasons ? { ...sum, reasons: { ...reasons, ...mark.reasons } } : sum;
     try {
-      await this.file.append([JSON.stringify(this.#unsaved)], isDurable).finally(() =>
-        this.file.close()
-      );
+      await this.file.append([JSON.stringify(this.#unsaved)]).finally(() => this.file.close());
       this.#unsaved = {};
       return true;
     } catch (error) {

@@ -121,9 +121,9 @@ export class TillShop extends Shop {
   /** Lets home apply the outbox's next transaction, and cuts the line before its response. */
   loseNextResponse() {
     return new Promise((resolve) => {
-      this.edge.gateway = async (send, { url }) => {
+      this.edge.gateway = async (send, { body }) => {
         const response = await send();
-        if (url.pathname !== "/txn") return response;
+        if (!new TextDecoder().decode(body).includes('"else"')) return response;
         await response.arrayBuffer();
         this.edge.gateway = undefined;
         this.setCut(true);

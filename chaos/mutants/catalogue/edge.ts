@@ -1,8 +1,9 @@
-// Mutants of the edge proxy's copy, which the random seeds of the theme `edge` must find.
+// Mutants of the edge proxy's copy and outbox, which the random seeds of the theme `edge` must find.
 
 import { killedBy, type Mutant } from "../types.ts";
 
 const bySeeds = killedBy("test/sim/themes/edge/seeds_long_test.ts")("guarantees");
+const byTills = killedBy("test/sim/themes/edge/tills_long_test.ts")("tills");
 
 export const EDGE_MUTANTS: readonly Mutant[] = [
   {
@@ -36,5 +37,29 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
     target: "this.contents.confirmed.clear();",
     replacement: "",
     recipe: bySeeds,
+  },
+  {
+    name: "outbox-entry-not-synced",
+    breaks: "an acknowledged entry survives a power cut",
+    file: "src/edge/outbox/line_file.ts",
+    target: "await file.sync();\n    if (!this.#isLinked)",
+    replacement: "if (!this.#isLinked)",
+    recipe: byTills,
+  },
+  {
+    name: "outbox-cursor-not-compared",
+    breaks: "an entry is applied once",
+    file: "src/edge/outbox/courier.ts",
+    target: "if: [{ key, value }, ...members",
+    replacement: "if: [...members",
+    recipe: byTills,
+  },
+  {
+    name: "outbox-skips-after-a-restore",
+    breaks: "a restored cluster gets its lost entries again",
+    file: "src/edge/outbox/reconciler.ts",
+    target: 'problem === "restored" ? "resend"',
+    replacement: 'problem === "restored" ? "skip"',
+    recipe: byTills,
   },
 ];

@@ -3,12 +3,14 @@
 // 2. Play the seed's faults (`faults.ts`), which can hit the first load too.
 // 3. Check that the copy converges, that the SDK is served, and each forwarded write's outcome.
 // 4. Check what the nodes say about the proxy once it is gone (`reports.ts`).
+// 5. Let tills sell through the proxy's outbox (`shop_day.ts`).
 
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
 import { CONVERGE_MS_MAX, play, STOCK_KEY } from "./faults.ts";
 import { checkReports } from "./reports.ts";
+import { runShopDay } from "./shop_day.ts";
 import { Stage } from "./stage.ts";
 import { Workload } from "./workload.ts";
 
@@ -26,6 +28,7 @@ export async function runEdgeTheme(
     config: { prefixes: [...prefixes, STOCK_KEY] },
   }, record);
   const workload = new Workload(stage, prefixes, own!.valueBytes);
+  let saleCount = 0;
   const failure = await stage.run(async () => {
     await workload.fill();
     stage.edge.start();
@@ -46,13 +49,14 @@ export async function runEdgeTheme(
     await workload.close();
     await checkReports(stage);
     await stage.edge.stop();
+    saleCount = await runShopDay(stage, own!.tillFaults);
   });
   return {
     seed,
     traceHash: stage.trace.hash,
     simulatedMs: stage.scheduler.nowMs,
     events: stage.scheduler.eventCount,
-    operations: workload.checkedCount,
+    operations: workload.checkedCount + saleCount,
     unknown: 0,
     elections: stage.home.invariants.elections,
     undecided: false,

@@ -1,5 +1,5 @@
 // The theme `edge`: an edge proxy behind a slow line, under cuts, crashes, full disks, wrong
-// clocks, hot keys and gateways.
+// clocks, hot keys and gateways. Tills then sell through its outbox, under faults of their own.
 
 import type { SimOptions } from "../../schedule.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -23,8 +23,25 @@ const FAULT_KINDS = [
   "gateway-resends",
 ] as const;
 
-export interface EdgeFault {
-  readonly kind: typeof FAULT_KINDS[number];
+const TILL_FAULT_KINDS = [
+  "cut",
+  "offline-restart",
+  "crash",
+  "power-cut-in-write",
+  "disk-errors",
+  "node-crash",
+  "wall-jump",
+  "lost-responses",
+  "gateway-resends",
+  "restore",
+  "lost-cursors",
+] as const;
+
+export type EdgeFault = Fault<typeof FAULT_KINDS[number]>;
+export type TillFault = Fault<typeof TILL_FAULT_KINDS[number]>;
+
+interface Fault<Kind> {
+  readonly kind: Kind;
   /** Time from the end of the previous fault. */
   readonly afterMs: number;
   readonly durationMs: number;
@@ -38,14 +55,19 @@ export interface EdgeOptions {
   /** Whether one of the prefixes has a hash tag. */
   readonly hasHashTag: boolean;
   readonly faults: readonly EdgeFault[];
+  readonly tillFaults: readonly TillFault[];
 }
 
-export function edgeTheme(random: SeededRandom, drawn: SimOptions): Plot {
-  const faults = Array.from({ length: 8 + random.int(6) }, () => ({
-    kind: random.pick(FAULT_KINDS),
+function drawFaults<Kind>(random: SeededRandom, kinds: readonly Kind[]): Fault<Kind>[] {
+  return Array.from({ length: 8 + random.int(6) }, () => ({
+    kind: random.pick(kinds),
     afterMs: random.pick([100, 1000, 3000]),
     durationMs: random.pick([200, 2000, 8000]),
   }));
+}
+
+export function edgeTheme(random: SeededRandom, drawn: SimOptions): Plot {
+  const faults = drawFaults(random, FAULT_KINDS);
   const bytesPerSecond = random.pick([0.5, 2, 20]) * 125_000;
   const options: SimOptions = {
     ...drawn,
@@ -64,6 +86,7 @@ export function edgeTheme(random: SeededRandom, drawn: SimOptions): Plot {
       valueBytes: random.pick([200, 4000, 8000]),
       hasHashTag: random.chance(0.4),
       faults,
+      tillFaults: drawFaults(random.stream("tills"), TILL_FAULT_KINDS),
     },
   };
   return { options, faults: [] };

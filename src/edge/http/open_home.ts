@@ -5,11 +5,10 @@
 // it cannot check in advance.
 
 import { describeOtherKeys, missingRole, type Principal } from "../../auth/mod.ts";
-import { PACKED_PUTS_PATH } from "../../backup/packed_puts.ts";
 import { encodeBase64Url } from "../../base/base64url.ts";
 import { NO_BYTES } from "../../base/bytes.ts";
 import { forbidden } from "../../http/access/mod.ts";
-import { parsePackedPuts } from "../../http/batch/packed_puts_route.ts";
+import { PACKED_PUTS_PATH, parsePackedPuts } from "../../http/batch/packed_puts_route.ts";
 import { authorizeBody } from "../../http/json_routes.ts";
 import { RequestError } from "../../http/problem.ts";
 import type { Route } from "../../http/route.ts";

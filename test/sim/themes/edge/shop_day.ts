@@ -47,7 +47,7 @@ export async function runShopDay(stage: Stage, faults: readonly TillFault[]): Pr
       stage.trace.note(stage.scheduler.nowMs, "tills", `${fault.kind} for ${fault.durationMs} ms`);
       await play(day, fault);
     }
-    await stage.until("a sale is settled", CONVERGE_MS_MAX, () => tills.settleOne());
+    await tills.settleOne();
     tills.isOver = true;
   };
   await Promise.all([tills.run(), playAll()]);
@@ -68,8 +68,6 @@ async function play(day: Day, { kind, durationMs }: TillFault): Promise<void> {
     await end();
   };
   const restart = () => (random.chance(0.5) ? edge.crash() : edge.powerCut(), edge.start());
-  const awaitVerdict = () =>
-    stage.until("a sale is settled", CONVERGE_MS_MAX, () => tills.settleOne());
   /** Lets home get requests late, or twice, and loses its responses. */
   const loseResponses = (end: () => unknown) => {
     const late: Promise<unknown>[] = [];
@@ -105,13 +103,13 @@ async function play(day: Day, { kind, durationMs }: TillFault): Promise<void> {
       return edge.start();
     }
     case "disk-errors": {
-      await awaitVerdict();
+      await tills.settleOne();
       const error = random.pick(["io", "no-space"] as const);
       await during(
         () => edge.outboxDisk.onCall = () => random.chance(0.3) ? error : undefined,
         () => edge.outboxDisk.onCall = undefined,
       );
-      return await awaitVerdict();
+      return await tills.settleOne();
     }
     case "node-crash": {
       const node = random.pick(stage.home.nodes);
@@ -130,16 +128,15 @@ async function play(day: Day, { kind, durationMs }: TillFault): Promise<void> {
       return;
     }
     case "lost-cursors":
-      await awaitVerdict();
+      await tills.settleOne();
       day.hasLostCursors = true;
       await loseResponses(() => stage.setCut(true));
       await office.withKv((kv) => kv.clear({ prefix: listOutboxKeys(edge.config.name).cursors }));
       restart();
       stage.setCut(false);
-      return await stage.until("an order ends the pause", CONVERGE_MS_MAX, async () => {
+      return await tills.settleOne(async () => {
         const { incident } = await readStatus(stage);
         if (incident !== undefined) await office.order(String(incident), "skip");
-        return await tills.settleOne();
       });
   }
 }

@@ -10,11 +10,12 @@ import {
 } from "../../../../src/client/mod.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SeededRandom } from "../../world/random.ts";
+import { CONVERGE_MS_MAX } from "./faults.ts";
 import { KEYS, type Sale } from "./ledger.ts";
 import type { Stage } from "./stage.ts";
 
 const TILL_COUNT = 3;
-const PAUSES_MS = [0, 30, 300, 1000];
+const PAUSES_MS = [0, 30, 1000, 3000];
 const CALL_MS_MAX = 5000;
 
 export class Tills {
@@ -60,9 +61,13 @@ export class Tills {
     await Promise.all(this.#rivals);
   }
 
-  /** Returns whether a new sale gets its verdict within a second. */
-  async settleOne(): Promise<boolean> {
-    return (await this.#submit(this.#ringUp(), 1000) ?? "pending") !== "pending";
+  /** Rings up a sale, and waits for its verdict. `meanwhile` runs about once a second. */
+  async settleOne(meanwhile?: () => Promise<void>): Promise<void> {
+    const id = this.#ringUp();
+    await this.#stage.until("a sale is settled", CONVERGE_MS_MAX, async () => {
+      await meanwhile?.();
+      return (await this.#submit(id, 1000) ?? "pending") !== "pending";
+    });
   }
 
   /** Returns the sale's state, or undefined if the outbox has not acknowledged it. */

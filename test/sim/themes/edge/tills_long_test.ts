@@ -10,7 +10,7 @@ Deno.test("tills sell through an outbox under random faults", async () => {
     const { edge, partitions, syncDelayMsMean } = drawSchedule(seed, { theme: "edge" }).options;
     const stage = new Stage({ seed, ...edge, partitions, syncDelayMsMean });
     const failure = await stage.run(async () => {
-      assert(await runShopDay(stage, edge.tillFaults) > 50);
+      assert(await runShopDay(stage, edge.tillFaults) > 20);
     });
     assertEquals(failure, undefined, `seed ${seed}`);
   }

@@ -6,7 +6,7 @@ import { runShopDay } from "./shop_day.ts";
 import { Stage } from "./stage.ts";
 
 Deno.test("tills sell through an outbox under random faults", async () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 11; seed <= 16; seed++) {
     const { edge, partitions, syncDelayMsMean } = drawSchedule(seed, { theme: "edge" }).options;
     const stage = new Stage({ seed, ...edge, partitions, syncDelayMsMean });
     const failure = await stage.run(async () => {

@@ -3,7 +3,6 @@
 import { listOutboxKeys } from "../../../../src/base/outbox_keys.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { CONVERGE_MS_MAX } from "./faults.ts";
-import { resendLikeNginx } from "./gateways.ts";
 import { HeadOffice } from "./head_office.ts";
 import { checkLedger, KEYS, type Losses } from "./ledger.ts";
 import type { Stage } from "./stage.ts";
@@ -120,7 +119,14 @@ async function play(day: Day, { kind, durationMs }: TillFault): Promise<void> {
     case "lost-responses":
       return await loseResponses(() => random.chance(0.3) && restart());
     case "gateway-resends":
-      return await during(() => edge.gateway = resendLikeNginx, () => edge.gateway = undefined);
+      return await during(
+        () =>
+          edge.gateway = async (send, { url }) => {
+            if (url.pathname === "/txn") await (await send()).arrayBuffer();
+            return await send();
+          },
+        () => edge.gateway = undefined,
+      );
     case "restore": {
       const backup = await office.backUp();
       await during(() => random.chance(0.5) && restart(), () => office.restore(backup));

@@ -97,8 +97,8 @@ export class Tills {
     const id = `${KEYS.sales}${this.sales.size}`;
     const receipt = { note: "x".repeat(random.pick([0, 200, 2000])) };
     // Without a check, a sale that is delivered twice is applied twice.
-    const txn = this.kv.atomic().set(id, receipt, random.pick([{}, { ifRevision: 0 }]))
-      .increment(KEYS.count);
+    const guard = random.chance(0.2) ? { ifRevision: 0 } : {};
+    const txn = this.kv.atomic().set(id, receipt, guard).increment(KEYS.count);
     const rule = this.#addCondition(txn, id);
     this.sales.set(id, { txn, ...rule, begun: ++this.#now, mayBeStored: false, seen: new Set() });
     return id;

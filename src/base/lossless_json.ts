@@ -9,8 +9,11 @@ interface JsonWithSource {
   isRawJSON(value: unknown): value is { readonly rawJSON: string };
 }
 
-/** Pattern for long digit runs and large exponents. JSON without a match parses exactly. */
-const MAYBE_INEXACT = /\d[\d.]{15}|[eE][+-]?\d{3}/;
+/**
+ * Pattern for long digit runs and large exponents. JSON without a match parses exactly. An exponent
+ * must end a number, or a quarter of all UUIDs would match, and be parsed six times slower.
+ */
+const MAYBE_INEXACT = /\d[\d.]{15}|[eE][+-]?\d{3,}(?:[,\]}\s]|$)/;
 const DIGITS_MAX = 15;
 
 function isExact(value: number, source: string): boolean {

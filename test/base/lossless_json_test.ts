@@ -15,9 +15,13 @@ Deno.test("parseExactJson() keeps every digit that a double would lose", () => {
     "0.12345678901234567890",
     "1e400",
     "1e-400",
+    "[1E+4000,1]",
+    "[1e400]",
+    '{"a":1e400}',
     '{"a":[9007199254740993,{"b":1e999}],"c":"12345678901234567890"}',
   ];
   for (const text of exact) assertEquals(again(text), text);
+  for (const space of " \t\r\n") assertEquals(again(`[1e400${space}]`), "[1e400]");
   const plain = ["1.0", "1e3", "-0", "0.30000000000000004", "1e21", "10000000000000000000000"];
   for (const text of plain) assertEquals(again(text), JSON.stringify(JSON.parse(text)), text);
 });

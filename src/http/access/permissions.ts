@@ -10,7 +10,7 @@ import {
   type Role,
   widenForRead,
 } from "../../auth/mod.ts";
-import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
+import { isAscii, latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
 import { coordinationPrefix } from "../../base/lock_keys.ts";
 import { decodeBase64Url } from "../../base/base64url.ts";
 import { parseDatabaseTag } from "../../kv_connect/mod.ts";
@@ -168,7 +168,7 @@ function parseOperationRange(item: unknown): Range | undefined {
   const fields = item as Record<string, unknown>;
   const bound = (name: string): string | undefined => {
     const text = fields[name];
-    if (typeof text === "string") return latin1FromBytes(utf8Bytes(text));
+    if (typeof text === "string") return isAscii(text) ? text : latin1FromBytes(utf8Bytes(text));
     const text64 = fields[`${name}64`];
     return typeof text64 === "string" ? decodeBase64Url(text64) : undefined;
   };

@@ -17,7 +17,10 @@ const INTERVAL_MS = 50;
 const TIMEOUT_MS = 4000;
 const START_MS_MAX = 60_000;
 const MAX_STALENESS_MS = 1000;
-/** Range of the time for which the line is up. */
+/**
+ * Range of the time for which the line is up, beyond the length of the last disruption. A workload
+ * that needs the cluster is thus served for most of the run, however slowly the proxy restarts.
+ */
 const QUIET_MS = [1500, 2000] as const;
 /** Longest further wait for a paused delivery. */
 const RESUME_MS_MAX = 2000;
@@ -71,6 +74,7 @@ export class EdgeLoad {
   readonly #sales: ("ok" | "none" | "unknown")[] = [];
   readonly #counts = { reads: 0, bounded: 0, offlineStarts: 0, backlogStarts: 0 };
   #isOutboxUsed = false;
+  #disruptionMs = 0;
   #nextValue = 0;
   #shownRevision = 0;
 
@@ -125,7 +129,7 @@ export class EdgeLoad {
       repeat(() => this.#sell()),
       repeat(
         () => this.#disrupt(),
-        () => QUIET_MS[0] + this.#random() * (QUIET_MS[1] - QUIET_MS[0]),
+        () => this.#disruptionMs + QUIET_MS[0] + this.#random() * (QUIET_MS[1] - QUIET_MS[0]),
       ),
     ]);
     this.workloadBytes = await this.#proxy.countWorkloadBytes();
@@ -276,6 +280,7 @@ export class EdgeLoad {
     while ((await this.#readOutbox())?.problem && performance.now() < endMs) {
       await sleep(INTERVAL_MS);
     }
+    const startMs = performance.now();
     await proxy.loseResponses();
     await sleep(LOST_RESPONSES_MS + proxy.site.roundTripMs);
     await proxy.heal();
@@ -289,6 +294,7 @@ export class EdgeLoad {
     this.#counts.offlineStarts++;
     if ((await this.#readOutbox())?.pending) this.#counts.backlogStarts++;
     await proxy.heal();
+    this.#disruptionMs = performance.now() - startMs;
   }
 
   /** Returns whether the proxy has exited by itself. */

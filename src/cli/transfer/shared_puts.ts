@@ -1,10 +1,11 @@
 // Sends the puts that cannot be packed (`packed_puts.ts`) as one JSON transaction per partition.
 // Separate calls would each leave an idempotency record on every replica, and could not carry an
-// absolute deadline. Each put still has its own result: the puts of a rejected transaction are
-// repeated one by one.
+// absolute deadline. Each put still has its own result: a put that requires an absent key is skipped
+// alone, and the puts of a rejected or failed transaction are repeated one by one.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { TXN_REQUEST_OPERATIONS_MAX } from "../../base/limits.ts";
+import { latin1OfKey } from "../../client/encoding/key.ts";
 import { ttlSeconds } from "../../client/encoding/records.ts";
 import { encodeValue } from "../../client/encoding/value.ts";
 import { BATCHED_BODY_LENGTH_MAX } from "../../client/limits.ts";
@@ -31,14 +32,15 @@ interface SharedPut {
   readonly position: number;
   readonly given: Put;
   readonly encoded: TxnOperation;
-  /** Length of `encoded` as an element of a JSON array. */
+  /** Revision that the transaction must compare, if `encoded` cannot express the condition. */
+  readonly ifRevision: number | undefined;
+  /** Upper bound on the length that the put adds to its transaction. */
   readonly length: number;
 }
 
 /**
  * Works like `kv.batch`, and likewise throws for an invalid operation before it sends any.
- * Unconditional operations must have distinct keys, and the key of a put with a deadline must not
- * occur in another operation.
+ * The key of a put with a deadline must not occur in another operation.
  */
 export async function runTimedBatch(
   kv: Kv,
@@ -46,10 +48,13 @@ export async function runTimedBatch(
   options: WriteOptions,
 ): Promise<BatchResult[]> {
   // A condition may depend on an earlier write to its key, and only `kv.batch` keeps that order.
-  const isOrdered = operations.some((one) => one.op !== "get" && one.ifRevision !== undefined);
+  const keys = operations.map(({ key }) => latin1OfKey(key));
+  const counts = new Map<string, number>();
+  for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
   const shared: SharedPut[] = [];
   const separate: number[] = [];
   operations.forEach((operation, position) => {
+    const isOrdered = counts.get(keys[position])! > 1;
     const put = operation.op === "put" ? encodePut(operation, position, isOrdered) : undefined;
     if (put === undefined) separate.push(position);
     else shared.push(put);
@@ -96,7 +101,10 @@ function encodePut(given: Put, position: number, isOrdered: boolean): SharedPut 
     contentType,
   };
   const encoded = Object.assign(putOperation(key, value, {}), expiry);
-  return { position, given, encoded, length: JSON.stringify(encoded).length + 1 };
+  if (given.ifRevision === 0) Object.assign(encoded, { only: "absent" });
+  const ifRevision = given.ifRevision === 0 ? undefined : given.ifRevision;
+  const sent = ifRevision === undefined ? encoded : singleWriteTxn(encoded, ifRevision);
+  return { position, given, encoded, ifRevision, length: JSON.stringify(sent).length + 1 };
 }
 
 function* groupPuts(kv: Kv, puts: readonly SharedPut[]): Generator<SharedPut[]> {
@@ -118,9 +126,9 @@ function* groupPuts(kv: Kv, puts: readonly SharedPut[]): Generator<SharedPut[]> 
 }
 
 function buildTxn(group: readonly SharedPut[]): TxnDocument {
-  const buildOwn = ({ encoded, given }: SharedPut) => singleWriteTxn(encoded, given.ifRevision);
+  const buildOwn = ({ encoded, ifRevision }: SharedPut) => singleWriteTxn(encoded, ifRevision);
   if (group.length === 1) return buildOwn(group[0]);
-  const conditional = group.filter(({ given }) => given.ifRevision !== undefined);
+  const conditional = group.filter(({ ifRevision }) => ifRevision !== undefined);
   return {
     if: conditional.flatMap((put) => buildOwn(put).if!),
     then: group.map(({ encoded }) => encoded),

@@ -60,6 +60,7 @@ Deno.test("a table's rows become JSON objects of text, under keys from a templat
   const [{ contentType, ttlMs }] = records;
   assertEquals([contentType, ttlMs, warnings], ["application/json", undefined, ""]);
   assertEquals((await read("sku\n1\n", ROWS)).pairs, [["cat/1", '{"sku":"1"}']]);
+  assertEquals((await read("sku\ntotal\n1\n", ROWS)).pairs.length, 2);
   const tagged = await read("shop;sku;value;vat\na;1;x;7\n", { key: "{{{shop}}}:{sku}!" });
   assertEquals(tagged.pairs, [["{a}:1!", "x"]]);
   assertMatch(tagged.warnings, /ignored: vat.*--row-as-json/);
@@ -75,6 +76,7 @@ Deno.test("a table that would lose a cell or a row is refused with the cause", a
       ['sku,name\n1,"a\nb"\n2,c\n1,d\n', ROWS, /^Line 2 and line 5 have the same key, cat\/1/],
       ["a,b,value\n1,23,x\n12,3,y\n", { key: "{a}{b}" }, /^Line 2 and line 3 .* key, 123/],
       ["sku,name\n,a\n", ROWS, /^Line 2: the key is empty in column "sku"/],
+      ["sku,price\n1,2\nTotal,2\n,\n", ROWS, /^Line 3 looks like a row of totals/],
       ["sku,name,name\n1,a,b\n", ROWS, /"name" twice/],
       ["sku,,name\n1,a,b\n", ROWS, /^Line 2: column 2 has text, but no name/],
       ["sku,name\n1,a\nsku,name\n", ROWS, /^Line 3 repeats the header/],

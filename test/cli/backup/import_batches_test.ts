@@ -19,6 +19,7 @@ for (
   const [fault, bad] of Object.entries({
     "a rejected write": '{"key":"bad","value":"{","encoding":"json"}',
     "an invalid line": '{"key":"bad"}',
+    "a lone surrogate": '{"key":"bad","value":"\\ud800"}',
   })
 ) {
   Deno.test(`an import stops at ${fault} in its second batch, and resumes`, async () => {

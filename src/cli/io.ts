@@ -1,6 +1,8 @@
 // Abstraction over standard streams, environment and signals, so that tests can run commands
 // in-process. A failed write fails the command, except that output to a closed pipe is dropped.
 
+import fs from "node:fs";
+
 /** An output stream. */
 export interface Output {
   readonly isTerminal: boolean;
@@ -39,6 +41,8 @@ const COLUMNS_DEFAULT = 80;
 const ROWS_DEFAULT = 24;
 /** Wait before retrying a write to a full non-blocking pipe. */
 const FULL_PIPE_WAIT_MS = 5;
+/** Size up to which a pipe takes a write whole or not at all: `PIPE_BUF`. */
+const ATOMIC_WRITE_BYTES = Deno.build.os === "linux" ? 4096 : 512;
 const encoder = new TextEncoder();
 
 interface FileLike {
@@ -62,9 +66,11 @@ export function outputTo(file: FileLike): Output {
         try {
           written += file.writeSync(bytes.subarray(written));
         } catch (cause) {
-          if (cause instanceof Deno.errors.BrokenPipe) closed = true;
-          else if (cause instanceof Deno.errors.WouldBlock) waitSync(FULL_PIPE_WAIT_MS);
-          else {
+          const { code } = cause as { code?: string };
+          if (cause instanceof Deno.errors.BrokenPipe || code === "EPIPE") closed = true;
+          else if (cause instanceof Deno.errors.WouldBlock || code === "EAGAIN") {
+            waitSync(FULL_PIPE_WAIT_MS);
+          } else {
             throw new OutputError(`Cannot write the output: ${osErrorMessage(cause)}`, {
               cause,
             });
@@ -72,6 +78,20 @@ export function outputTo(file: FileLike): Output {
         }
       }
     },
+  };
+}
+
+/**
+ * Returns standard output. When a non-blocking pipe fills up in the middle of a write, the runtime
+ * throws without telling how much it has written, and a retry would repeat that part. A pipe
+ * therefore gets only atomic writes, which also bypass the line buffer of `Deno.stdout`.
+ */
+function openStandardOutput(): FileLike {
+  const info = Deno.build.os === "windows" ? undefined : fs.fstatSync(1);
+  if (!info?.isFIFO() && !info?.isSocket()) return Deno.stdout;
+  return {
+    isTerminal: () => false,
+    writeSync: (bytes) => fs.writeSync(1, bytes.subarray(0, ATOMIC_WRITE_BYTES)),
   };
 }
 
@@ -116,7 +136,7 @@ function existsHere(signal: Signal): boolean {
 /** Returns the {@linkcode Io} of the current process. */
 export function processIo(): Io {
   return {
-    out: outputTo(Deno.stdout),
+    out: outputTo(openStandardOutput()),
     err: messagesTo(Deno.stderr),
     stdin: () => Deno.stdin.readable,
     stdinIsTerminal: Deno.stdin.isTerminal(),

@@ -54,6 +54,15 @@ function itemsOf(cluster: LoopbackCluster): Record<string, string[]> {
   }));
 }
 
+/** Runs an import with `--if-absent`, which fails after the first part of the collection `key`. */
+async function interruptAt(cluster: LoopbackCluster, key: string, args: string[], stdin = "") {
+  cluster.cut = (path) =>
+    path.includes("/items") && cluster.node.store.get(key) !== undefined ? "refuse" : undefined;
+  const { err } = await run(["import", "--if-absent", ...args, "-e", cluster.url], { stdin });
+  assertMatch(err, new RegExp(`Line \\d+, ${key}: `));
+  cluster.cut = () => undefined;
+}
+
 Deno.test("large collections are exported and imported in parts, and an interrupted import resumes", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
@@ -78,11 +87,7 @@ Deno.test("large collections are exported and imported in parts, and an interrup
 
   // Interrupt the import in the middle of the list.
   await using other = new LoopbackCluster("other");
-  const cut = parts.indexOf(2, parts.indexOf(2) + 1) + 1;
-  const whole = Deno.readTextFileSync(file);
-  Deno.writeTextFileSync(file, `${lines.slice(0, cut).join("\n")}\nno line`);
-  assertEquals((await run(["import", "--if-absent", file, "-e", other.url])).code, 1);
-  Deno.writeTextFileSync(file, whole);
+  await interruptAt(other, "list", [file]);
   await kv(other, "import", "--if-absent", "--resume", file);
   assertEquals(itemsOf(other), expected);
 });
@@ -96,10 +101,7 @@ Deno.test("a repeated import with --if-absent names partial collections, and cha
   const importText = (stdin: string) => run(["import", "--if-absent", "-e", target.url], { stdin });
 
   // Standard input has no checkpoint. Each run stops inside the next collection.
-  for (const [i, line] of lines.entries()) {
-    if (JSON.parse(line).part !== 2) continue;
-    assertEquals((await importText(`${lines.slice(0, i + 1).join("\n")}\nno line`)).code, 1);
-  }
+  for (const key of ["hash", "list", "zset"]) await interruptAt(target, key, [], whole);
   const partial = itemsOf(target);
   const refused = await importText(whole);
   assertEquals(refused.code, 1);

@@ -105,6 +105,27 @@ tillTest(
   },
 );
 
+tillTest("a page of large entries ends early, and the SDK lists them all", {}, async (shop) => {
+  shop.setCut(true);
+  await shop.sell(numbers(1, 30), (id) => sale(id, "x".repeat(60_000)));
+  const { entries, after } = (await shop.atShop("/outbox")).json;
+  assertEquals([entries.length < 30, after], [true, entries.at(-1).id]);
+  await using kv = await shop.connect();
+  assertEquals((await Array.fromAsync(kv.outbox.list())).length, 30);
+});
+
+tillTest("a crowd of submissions is stored, or refused without effect", {}, async (shop) => {
+  shop.setCut(true);
+  const txn = { then: [{ op: "increment", key: "n" }] };
+  const replies = await Promise.all(numbers(1, 4200).map((id) => shop.submit(id, txn)));
+  const refused = replies.filter(({ status }) => status !== 202);
+  assertEquals(
+    new Set(refused.map(({ json }) => `${json.code} ${json.outcome}`)),
+    new Set(["overloaded none"]),
+  );
+  assertEquals((await shop.status()).pending, replies.length - refused.length);
+});
+
 shopTest("a proxy without an outbox names the flag, and forwards nothing", {}, async (shop) => {
   await shop.open();
   await using kv = await connect("http://localhost", {

@@ -68,6 +68,11 @@ export async function checkLedger(
   const inOrder = entries.map(({ id }) => id).filter((id) => applied.has(id));
   demand(ids.size === entries.length, "an outbox stores an ID once", entries.map(({ id }) => id));
   demand(log.join() === inOrder.join(), "entries are applied once, in order", log, inOrder);
+  const listing = atShop.outbox.list({ prefix: `${KEYS.sales}1`, state: "rejected" });
+  const listed = await Array.fromAsync(listing, ({ id }) => id);
+  const selected = entries
+    .filter(({ id, state }) => id.startsWith(`${KEYS.sales}1`) && state === "rejected");
+  demand(listed.join() === selected.map(({ id }) => id).join(), "a list selects", listed);
 
   const model: Model = { vouchers: new Set(), shelf: 0, basket: 0 };
   let begunMax = 0;
@@ -78,6 +83,8 @@ export async function checkLedger(
     demand(acknowledged > begunMax, "an outbox keeps the order of its submissions", facts);
     begunMax = Math.max(begunMax, begun);
     demand(stored.has(id) === isApplied, "an entry is atomic", facts);
+    const read = await atShop.outbox.get(id, { waitMs: 1000 });
+    demand(read?.state === state, "an entry is read as it is listed", facts, read?.state);
     const outcomes = records.get(id)?.map(({ outcome }) => outcome) ?? [];
     const expected = { pending: "?", applied: "", rejected: "none", unknown: "unknown" }[state];
     demand(outcomes.join() === expected, "both ends have one verdict", facts, outcomes);

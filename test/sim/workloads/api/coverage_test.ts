@@ -72,11 +72,16 @@ Deno.test("the simulator checks the access rules of every route", () => {
 });
 
 Deno.test("the simulator sends every option of every SDK method", () => {
-  const names = new Set(Object.values(OPTIONS).flatMap(({ known }) => [...known]));
+  const { submit, outboxGet, outboxList, ...ofNodes } = OPTIONS;
+  const tills = readTexts("../../themes/edge/tills.ts", "../../themes/edge/ledger.ts").join();
+  const unsent = [submit, outboxGet, outboxList].flatMap(({ known }) => [...known])
+    .filter((name) => !(name in SDK_POOLS) && !new RegExp(`[{,] ${name}[:, ]`).test(tills));
+  assertEquals(unsent, [], "use them in themes/edge/tills.ts");
+  const names = new Set(Object.values(ofNodes).flatMap(({ known }) => [...known]));
   const missing = [...names].filter((name) => name !== "" && !(name in SDK_POOLS));
   assertEquals(missing, [], "add pools to rounds/sdk_arguments.ts");
   const round = readTexts("rounds/sdk_options.ts").join();
-  const undrawn = Object.keys(OPTIONS).filter((method) => method !== "none").filter((method) =>
+  const undrawn = Object.keys(ofNodes).filter((method) => method !== "none").filter((method) =>
     !round.includes(`"${method}"`)
   );
   assertEquals(undrawn, [], "add steps to rounds/sdk_options.ts");

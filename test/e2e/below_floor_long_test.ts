@@ -9,6 +9,7 @@ import { run } from "../cli/terminal.ts";
 import {
   findCheckout,
   ignore,
+  insist,
   LAST,
   Ledger,
   LEVEL_1,
@@ -27,7 +28,7 @@ for (const commit of [LEVEL_1, LEVEL_15]) {
   Deno.test(`data of ${commit} can be read and saved before the raise`, { ignore }, async () => {
     await using cluster = await startRelease(commit);
     const [n1, ...others] = cluster.nodes;
-    for (const key of "abc") await request(n1, "PUT", `/key/${key}`, "1");
+    for (const key of "abc") await insist(n1, "PUT", `/key/${key}`, "1");
     await restart(cluster, cluster.nodes, { flags: NEVER });
     const kv = async (...args) => {
       const { code, out, err } = await run([...args, "-e", listUrls(cluster).join()]);

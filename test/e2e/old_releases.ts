@@ -44,6 +44,14 @@ export async function request(node, method, path, body?) {
   };
 }
 
+/** Repeats a request until it succeeds. An old release can be ready before it has its leaders. */
+export function insist(node, method, path, body?) {
+  return until(`${method} ${path} succeeds`, WAIT_MS_MAX, async () => {
+    const reply = await request(node, method, path, body);
+    return reply.status < 300 && reply;
+  });
+}
+
 /** Writers whose transactions each set four keys to the round's number, and add a key. */
 export class Ledger {
   /** The last round that each writer has had acknowledged. */

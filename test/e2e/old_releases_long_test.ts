@@ -8,10 +8,10 @@ import { connect } from "../../src/client/mod.ts";
 import { RELEASES } from "../support/earlier_version.ts";
 import {
   ignore,
+  insist,
   Ledger,
   LEVEL_1,
   listUrls,
-  request,
   restart,
   startRelease,
   WAIT_MS_MAX,
@@ -29,9 +29,11 @@ for (const { version, commit } of RELEASES) {
     async () => {
       await using cluster = await startRelease(commit);
       const [n1, n2, n3] = cluster.nodes;
-      for (const key of ["kept/1", "kept/2"]) await request(n1, "PUT", `/key/${key}`, "1");
-      const { tag } = await request(n1, "GET", "/key/kept/1");
-      const { cursor } = (await request(n1, "GET", "/keys?prefix=kept/&limit=1")).json;
+      for (const key of ["kept/1", "kept/2"]) await insist(n1, "PUT", `/key/${key}`, "1");
+      const { tag } = await insist(n1, "GET", "/key/kept/1");
+      const { cursor } = commit === LEVEL_1
+        ? {}
+        : (await insist(n1, "GET", "/keys?prefix=kept/&limit=1")).json;
       const ledger = new Ledger(commit);
       await ledger.killUnderLoad(cluster);
 
@@ -44,7 +46,7 @@ for (const { version, commit } of RELEASES) {
 
       // The cursors and ETags that programs have stored remain valid. Level 1 had no scans.
       if (commit !== LEVEL_1) {
-        const rest = await request(n2, "GET", `/keys?prefix=kept/&cursor=${cursor}`);
+        const rest = await insist(n2, "GET", `/keys?prefix=kept/&cursor=${cursor}`);
         assertEquals(rest.json.keys.map(({ key }) => key), ["kept/2"]);
       }
       const init = { method: "PUT", headers: { "if-match": tag }, body: "2" };

@@ -36,7 +36,11 @@ function createStore(rejection?) {
   };
   /** Returns the keys of the operations that have failed. */
   async function run(...operations) {
-    const items = operations.map((operation) => ({ operation, key: operation.key, partition: 1 }));
+    const items = operations.map(({ partition = 1, ...operation }) => ({
+      operation,
+      key: operation.key,
+      partition,
+    }));
     const results = await runPackedBatch(kv, items, {});
     return items.filter((item) => results.get(item)?.op === "error").map(({ key }) => key);
   }
@@ -56,6 +60,15 @@ Deno.test("a put that precedes a conditional one keeps its place", async () => {
   const store = createStore();
   await store.run(put("a"), put("a", "v", { ifRevision: 0 }));
   assertEquals([store.packed, store.json], [[], ["a", "a"]]);
+});
+
+Deno.test("a few puts in each of many partitions do not queue for connections", async () => {
+  const scatter = (value) =>
+    Array.from({ length: 64 }, (_, i) => put(`${i}`, value, { partition: i }));
+  const [small, large] = [createStore(), createStore()];
+  await small.run(...scatter("v"));
+  await large.run(...scatter("v".repeat(60_000)));
+  assertEquals([small.json.length, small.packedRequests, large.packed.length], [64, 0, 64]);
 });
 
 Deno.test("a rejected put fails alone", async () => {

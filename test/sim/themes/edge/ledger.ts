@@ -87,7 +87,14 @@ export async function checkLedger(
     demand(read?.state === state, "an entry is read as it is listed", facts, read?.state);
     const outcomes = records.get(id)?.map(({ outcome }) => outcome) ?? [];
     const expected = { pending: "?", applied: "", rejected: "none", unknown: "unknown" }[state];
-    demand(outcomes.join() === expected, "both ends have one verdict", facts, outcomes);
+    // The record of a rejection outlives the cursor that would have told the proxy of it.
+    const knowsBetter = state === "unknown" && !isApplied && outcomes.join() === "none";
+    demand(
+      outcomes.join() === expected || knowsBetter,
+      "both ends have one verdict",
+      facts,
+      outcomes,
+    );
     if (state === "unknown") {
       demand(hasLostCursors, "a verdict is unknown only with its cursor lost", facts);
       demand(!isApplied || predicted !== false, "an entry's conditions hold", facts);

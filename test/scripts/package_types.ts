@@ -103,7 +103,9 @@ function listExamples(): [string, string][] {
 export function adaptProgram(source: string, name: string): string {
   const imports = /^import [^;]*;$/gm;
   const head = source.match(imports).join("\n").replace(SDK_SOURCE, name);
-  return `${head}\nexport async function main() {${source.replaceAll(imports, "")}\n}\n`;
+  // A tutorial's program reads its arguments from Deno, whose types these projects lack.
+  const runtime = source.includes("Deno.args") ? "declare const Deno: { args: string[] };" : "";
+  return `${head}${runtime}\nexport async function main() {${source.replaceAll(imports, "")}\n}\n`;
 }
 
 const ON_NODE = { lib: ["esnext"], types: ["node"] };

@@ -44,7 +44,7 @@ export async function request(node, method, path, body?) {
   };
 }
 
-/** Repeats a request until it succeeds. An old release can be ready before it has its leaders. */
+/** Repeats a request until it succeeds. */
 export function insist(node, method, path, body?) {
   return until(`${method} ${path} succeeds`, WAIT_MS_MAX, async () => {
     const reply = await request(node, method, path, body);

@@ -29,8 +29,8 @@ for (const { version, commit } of RELEASES) {
     async () => {
       await using cluster = await startRelease(commit);
       const [n1, n2, n3] = cluster.nodes;
-      for (const key of ["kept/1", "kept/2"]) await insist(n1, "PUT", `/key/${key}`, "1");
-      const { tag } = await insist(n1, "GET", "/key/kept/1");
+      for (const key of ["kept%2F1", "kept%2F2"]) await insist(n1, "PUT", `/key/${key}`, "1");
+      const { tag } = await insist(n1, "GET", "/key/kept%2F1");
       const { cursor } = commit === LEVEL_1
         ? {}
         : (await insist(n1, "GET", "/keys?prefix=kept/&limit=1")).json;

@@ -14,7 +14,7 @@ import { ITEM_COUNT, pickItem, type SaleOptions, Tills } from "./tills.ts";
 const SQLITE_SERVER = fileURLToPath(new URL("sqlite_server.ts", import.meta.url));
 const TILL_COUNT = 64;
 const ROUNDS = 5;
-/** One of so many sales is rejected, in the parts that have rejections. */
+/** Number of sales per rejected sale, in the parts that have rejections. */
 const REJECTED_EVERY = 100;
 const MIB = 2 ** 20;
 
@@ -156,7 +156,7 @@ async function measureBacklog(
   throw new Error(`Of ${sales} sales, home has applied ${applied} and rejected ${recorded}`);
 }
 
-/** Counts the traffic of two idle proxies at once, of which one has delivered a sale. */
+/** Counts the traffic of two idle proxies at once. Only the second has an outbox. */
 async function measureIdle(bench: OutboxBench): Promise<void> {
   const { seconds } = bench.flags;
   await using plain = await Shop.open(bench, 0);

@@ -26,8 +26,8 @@ export class CursorFilter {
   #removed = new ContentSum();
 
   /**
-   * Returns the payload to store for a dump's next block, or undefined if nothing of it remains.
-   * `sumStored` returns the hash of what has been stored of this dump.
+   * Returns the payload to store for a dump's next block, or undefined if the block becomes empty.
+   * `sumStored` returns the hash of this dump's stored records.
    */
   filter(
     { type, payload }: Pick<Block, "type" | "payload">,

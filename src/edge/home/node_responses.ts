@@ -1,12 +1,12 @@
 // Tells a node's response from that of a captive portal or a gateway, which can have any status and
 // says nothing about the request's outcome. A node echoes `Pontoon-Cluster`. While a member of
-// 0.10.0 remains, a response without the echo is judged by what else only a node sends.
+// 0.10.0 remains, a response without the echo is identified by its other headers and its body.
 
 import { CLUSTER_HEADER, MISDIRECTED_STATUS } from "../../http/cluster_fence.ts";
 import { PROBLEM_TYPE } from "../../http/problem.ts";
 
 const PROBLEM_URN = "urn:pontoon:problem:";
-/** Length of an error's body after which the proxy reads no more of it. */
+/** Maximum number of bytes that the proxy reads of an error's body. */
 const ERROR_BYTES_MAX = 64 * 1024;
 const NO_CONTENT_STATUS = 204;
 /** The content types of a node's successful responses, other than raw values and pages. */

@@ -1,4 +1,4 @@
-// The faults of the theme `edge`. Those that are a load also check what the proxy makes of it.
+// The faults of the theme `edge`. Load faults also check the proxy's behaviour under that load.
 
 import { problem } from "../../../../src/http/problem.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
@@ -15,7 +15,7 @@ export const STOCK_KEY = "stock";
 const WALL_OFFSET_MS_MAX = 7_200_000;
 /** Error that a proxy's deadlines may keep once it has noticed a step of its clock. */
 const OFFSET_ERROR_MS_MAX = 3000;
-/** Rate of the widest line that a hot key outruns. A wider one would cost too much CPU time. */
+/** Rate of the widest line that a hot key outruns. A wider line costs too much CPU time. */
 const OUTRUN_BYTES_PER_SECOND_MAX = 250_000;
 const HOT_WRITES_PER_SECOND = 8;
 

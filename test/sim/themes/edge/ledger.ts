@@ -12,7 +12,7 @@ export const KEYS = {
   count: "till/count",
   shelf: "till/shelf",
   basket: "till/basket",
-  /** A counter that is no integer. */
+  /** A counter whose value is not an integer. */
   fraction: "till/fraction",
 };
 
@@ -37,7 +37,7 @@ export interface Sale {
   readonly seen: Set<OutboxState>;
 }
 
-/** What the faults of a run have done. */
+/** The data losses that a run's faults have caused. */
 export interface Losses {
   /** Whether the cursors were deleted, so that verdicts may be unknown. */
   hasLostCursors: boolean;
@@ -87,7 +87,7 @@ export async function checkLedger(
     demand(read?.state === state, "an entry is read as it is listed", facts, read?.state);
     const outcomes = records.get(id)?.map(({ outcome }) => outcome) ?? [];
     const expected = { pending: "?", applied: "", rejected: "none", unknown: "unknown" }[state];
-    // The record of a rejection outlives the cursor that would have told the proxy of it.
+    // A rejection's record survives the deletion of the cursor, but the proxy cannot see it.
     const knowsBetter = state === "unknown" && !isApplied && outcomes.join() === "none";
     demand(
       outcomes.join() === expected || knowsBetter,

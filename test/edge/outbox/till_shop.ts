@@ -34,6 +34,10 @@ export const sale = (id, json = { id }, item = "tea") => ({
   ],
 });
 
+export const DAY_MS = 86_400_000;
+export const SMALL = { config: { outbox: { ...OUTBOX, sizeBytesMax: 1 << 20 } } };
+export const big = (id) => sale(id, "x".repeat(20_000));
+
 export const numbers = (from, to) => Array.from({ length: to - from + 1 }, (_, i) => `${from + i}`);
 
 export class TillShop extends Shop {

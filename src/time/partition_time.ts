@@ -26,6 +26,8 @@ interface PartitionTimeDeps {
 /** An entry that relates partition time to the wall clock. */
 export interface ClockEntry {
   readonly command: Command;
+  /** Whether the entry can step partition time, which depends on the state that it meets. */
+  readonly mayStep: boolean;
   /** Lets the leader's clock follow the entry's step. Call right after the entry is applied. */
   onApplied(): void;
 }
@@ -148,7 +150,9 @@ export class PartitionTime {
       const stepMs = isWake ? command.wokeAtMs - timeMs : this.#findAppliedStepMs(command);
       if (stepMs > 0) leader.origin = { timeMs: timeMs + stepMs, atMs };
     };
-    return { command, onApplied };
+    const mayStep = command.kind === "wake" || command.lagMs > 0 && command.isExact ||
+      (command.wall?.stepMs ?? 0) > 0;
+    return { command, mayStep, onApplied };
   }
 
   /** Returns how far the command that was just applied has stepped partition time. */

@@ -38,3 +38,24 @@ Deno.test("a forward clock jump neither reapplies a retried write nor expires a 
     assertEquals([taken.status, taken.json.code], [409, "locked"]);
   });
 });
+
+Deno.test("a lock that is granted while a step of the clock commits lasts as promised", async () => {
+  const sites = { n0: "a", n1: "b", n2: "c" };
+  const roundTripsMs = { "a b": 300, "a c": 300, "b c": 300 };
+  for (const delayMs of [100, 200, 300, 400, 500, 600]) {
+    await withIdleCluster({ nodes: 3, partitions: 1, sites, roundTripsMs }, async (cluster) => {
+      const leader = cluster.findLeader(1)!;
+      // Partition time follows a jump only for the sake of an absolute deadline.
+      const { json: { timeMs } } = await cluster.post(leader, "/queue/time", { name: "q" });
+      const put = { op: "put", key: "k", value: "v", expiresAt: timeMs + 2 * BEHIND_MS };
+      assertEquals((await cluster.post(leader, "/txn", { then: [put] })).status, 200);
+      await cluster.run(3000);
+      for (const node of cluster.nodes) node.jumpWall(BEHIND_MS);
+      await cluster.run(delayMs);
+      const { json: { ttlMs } } = await cluster.post(leader, "/lock", { name: "l", ttl: 5 });
+      await cluster.run(ttlMs - 10);
+      const rival = await cluster.post(leader, "/lock", { name: "l", ttl: 5 });
+      assertEquals(rival.json.code, "locked", `${delayMs} ms after the jump`);
+    });
+  }
+});

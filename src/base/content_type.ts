@@ -14,6 +14,13 @@ export const REDIS_BYTES_TYPE = `${BYTES_TYPE};by=redis`;
 /** Start of the content types of Redis's hashes, lists, sets, sorted sets and streams. */
 export const REDIS_COLLECTION_TYPE_PREFIX = "application/x-redis-";
 
+const JSON_MEDIA_TYPE = /^application\/(?:json|[\w!#$&^.+-]+\+json) *(?:;|$)/i;
+
+/** Reports whether a content type is `application/json` or has the `+json` suffix. */
+export function isJson(contentType: string): boolean {
+  return contentType === "application/json" || JSON_MEDIA_TYPE.test(contentType);
+}
+
 /** Returns the content type that readers see for a stored one. */
 export function toPublicType(stored: string): string {
   if (stored === REDIS_TEXT_TYPE) return TEXT_TYPE;

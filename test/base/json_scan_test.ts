@@ -1,8 +1,8 @@
 // Tests the faults, the array offsets and the steps of the JSON scanner.
 
 import { assertEquals } from "@std/assert";
-import { JsonFault, JsonScan } from "../../../src/http/json/scan.ts";
-import { assertRows, bytes } from "../unit_fixtures.ts";
+import { JsonFault, JsonScan } from "../../src/base/json_scan.ts";
+import { assertRows, bytes } from "../http/unit_fixtures.ts";
 
 function scan(text, depthMax = 9) {
   const scanner = new JsonScan(bytes(text), depthMax);

@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX } from "../../src/base/limits.ts";
 import { checkJson, parseDocument } from "../../src/http/json/document.ts";
-import { JsonFault, JsonScan } from "../../src/http/json/scan.ts";
+import { JsonFault, JsonScan } from "../../src/base/json_scan.ts";
 import { RequestError } from "../../src/http/problem.ts";
 import { TimeSlices } from "../../src/node/api/time_slices.ts";
 import { SeededRandom } from "../sim/world/random.ts";

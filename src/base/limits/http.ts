@@ -87,7 +87,7 @@ export const BATCH_OPERATIONS_MAX = 1000;
 export const DOCUMENT_LIST_MAX = 1000;
 /**
  * Maximum nesting depth of JSON arrays and objects, which common parsers in other languages also
- * accept. Deeper JSON is rejected.
+ * accept. Deeper JSON is rejected. Logs replay with this value (`store/commands/edited_type.ts`).
  */
 export const JSON_DEPTH_MAX = 512;
 /** Maximum body size of one batch request. A larger body is rejected with 413. */

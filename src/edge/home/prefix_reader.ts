@@ -1,6 +1,7 @@
 // Reads one prefix from home, as pages of a scan and as polls, and decodes the exact bytes of
 // values.
 
+import { isJson } from "../../base/content_type.ts";
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { EDGE_REPORT_HEADER, type EdgeReport, encodeEdgeReport } from "../../base/edge_report.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -12,7 +13,6 @@ import { decodeBase64Url, encodeBase64Url } from "../../base/base64url.ts";
 import { clusterIdSuffix, stripClusterIdSuffix } from "../../http/cluster_id_suffix.ts";
 import { watchCursor } from "../../http/cursor_codec.ts";
 import { positionsAt } from "../../http/scan/scan_request.ts";
-import { isJson } from "../../http/value_format.ts";
 import { type ExactPoll, formatExactPoll } from "../../http/watch/exact_poll.ts";
 import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";

@@ -1,6 +1,7 @@
 // Parsing and result types for a single call in a `POST /calls` batch (see `calls_route.ts`). A
 // call means the same as a separate HTTP request with the same method, target, headers and body.
 
+import { isJson } from "../../base/content_type.ts";
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REQUEST_TIMEOUT_MS_MAX } from "../../base/limits.ts";
 import type { RequestClient } from "../../node/api/response_budget.ts";
@@ -14,7 +15,6 @@ import {
 import { RequestHeaders } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
 import type { CallGate } from "../route_context.ts";
-import { isJson } from "../value_format.ts";
 
 /** Context shared by all calls of one HTTP request. */
 export interface CallDeps {

@@ -5,6 +5,7 @@
 // Invalid input throws `RequestError`.
 
 import { utf8TextOrUndefined } from "../../base/bytes.ts";
+import { type ArrayOffsets, JsonFault, JsonScan } from "../../base/json_scan.ts";
 import { parseExactJson } from "../../base/lossless_json.ts";
 import {
   DOCUMENT_LIST_MAX,
@@ -18,7 +19,6 @@ import {
 } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/api/time_slices.ts";
-import { type ArrayOffsets, JsonFault, JsonScan } from "./scan.ts";
 
 /** Allowance per array element in addition to its value, for field names and encoded keys. */
 const ELEMENT_EXTRA_BYTES = 64 * 1024;

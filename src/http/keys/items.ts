@@ -2,6 +2,7 @@
 // for `POST /key/KEY/items`. A page is a JSON value of the collection's type with a subset of its
 // items.
 
+import { isJson } from "../../base/content_type.ts";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { ITEMS_PAGE_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import type { ItemsResponse } from "../../node/service.ts";
@@ -11,7 +12,6 @@ import { decodeBase64Url, encodeBase64Url } from "../../base/base64url.ts";
 import { RequestError } from "../problem.ts";
 import { parseInteger } from "../scalar_parameters.ts";
 import { parseSnapshotParameter } from "../scan/scan_request.ts";
-import { isJson } from "../value_format.ts";
 
 /** A parsed page request. */
 export interface ItemsPageQuery extends Omit<ItemsQuery, "key"> {

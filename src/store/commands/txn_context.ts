@@ -119,8 +119,9 @@ export class TxnContext {
   }
 
   /**
-   * Writes a computed value and returns its revision. An existing key keeps its content type, but
-   * keeps the mark of Redis clients only if the operation has it too (invariant: redis-mark).
+   * Writes a computed value and returns its revision. An existing key keeps its content type unless
+   * `newType` is given. It keeps the mark of Redis clients only if the operation has that mark too
+   * (invariant: redis-mark).
    */
   change(
     operation: {
@@ -130,9 +131,10 @@ export class TxnContext {
     },
     value: StoredValue,
     live: RecordView | undefined,
+    newType?: ContentType,
   ): number {
     const { key, contentType, expiry = { kind: "keep" } } = operation;
-    const kept = live?.contentType ?? contentType;
+    const kept = newType ?? live?.contentType ?? contentType;
     const losesMark = this.overlay.level >= Level.Unattended && !isRedisType(contentType);
     return this.overlay.set(key, value, losesMark ? toPublicType(kept) : kept, expiry, live);
   }

@@ -3,7 +3,7 @@
 
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../../base/codec.ts";
-import { Level } from "../../../base/levels.ts";
+import { Feature, Level } from "../../../base/levels.ts";
 import { findLayout } from "../../collections/layouts.ts";
 import { readContentType, readKey, writeContentType, writeKey } from "../../entries/fields.ts";
 import { pick } from "../../entries/codecs.ts";
@@ -14,6 +14,7 @@ import type {
   Unsigned64Operation,
 } from "../../types.ts";
 import { isCollectionMarker, plainLength, plainValue } from "../../value.ts";
+import { findEditedType } from "../edited_type.ts";
 import {
   decodeUint64,
   encodeUint64,
@@ -215,5 +216,8 @@ function lengthen(
   const value = head + latin1FromBytes(operation.bytes) + old.slice(end);
   // Reading a character makes V8 flatten the concatenated string, which is otherwise a rope.
   value.charCodeAt(0);
-  return { kind: "length", length, revision: work.change(operation, value, live) };
+  const editedType = live !== undefined && work.overlay.level >= Feature.editedTypes
+    ? findEditedType(live.contentType, operation.contentType, value)
+    : undefined;
+  return { kind: "length", length, revision: work.change(operation, value, live, editedType) };
 }

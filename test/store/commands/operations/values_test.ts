@@ -2,6 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../../../src/base/codec.ts";
+import { BYTES_TYPE, REDIS_TEXT_TYPE, TEXT_TYPE } from "../../../../src/base/content_type.ts";
 import { Level } from "../../../../src/base/levels.ts";
 import { INT64_MIN, UINT64_MAX } from "../../../../src/store/commands/numbers.ts";
 import { readOperation, writeOperation } from "../../../../src/store/commands/operations.ts";
@@ -83,6 +84,35 @@ Deno.test("an empty splice reports the length and writes nothing", () => {
   assertEquals(operate(driver, spliceOf("a", 9, "")), { kind: "length", length: 3, revision: 1 });
   assertEquals(operate(driver, spliceOf("b", 9, "")), { kind: "length", length: 0, revision: 0 });
   assertEquals(driver.store.size, 1);
+});
+
+function editJson(level, value, operation, contentType = "application/json") {
+  const driver = new Driver(level);
+  driver.put("a", value, { contentType });
+  operate(driver, operation);
+  return operate(driver, { kind: "get", key: "a" }).record.contentType;
+}
+
+Deno.test("a value keeps its JSON type only while it is JSON", () => {
+  const invalidUtf8 = { ...spliceOf("a", 1, ""), bytes: Uint8Array.of(0xff) };
+  const rows = [
+    ["[1]", spliceOf("a", 2, ",2]"), "application/json"],
+    ["1", appendOf("a", "2"), "application/json"],
+    ["1", appendOf("a", '},{"key":"forged","value":1'), TEXT_TYPE],
+    ["[1]", spliceOf("a", 9, " "), TEXT_TYPE],
+    ["[1]x", appendOf("a", ""), TEXT_TYPE],
+    ['"x"', invalidUtf8, BYTES_TYPE],
+    ["1", { ...appendOf("a", "x"), contentType: REDIS_TEXT_TYPE }, REDIS_TEXT_TYPE],
+  ];
+  for (const [value, operation, expected] of rows) {
+    assertEquals(editJson(Level.Events, value, operation), expected, value);
+  }
+  assertEquals(editJson(Level.Events, "[]", appendOf("a", "x"), SET), TEXT_TYPE);
+  assertEquals(editJson(Level.Events, "1", appendOf("a", "x"), "text/csv"), "text/csv");
+});
+
+Deno.test("an earlier level's log replays with the JSON type that it kept", () => {
+  assertEquals(editJson(Level.Distance, "1", appendOf("a", "x")), "application/json");
 });
 
 Deno.test("bounds, operands and offsets are encoded up to the ends of their ranges", () => {

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { latin1FromBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { Feature } from "../../../../../src/base/levels.ts";
 import type { Key } from "../../../../../src/client/encoding/key.ts";
 import type { Entry } from "../../../../../src/client/types.ts";
 import { encodeBase64Url } from "../../../../../src/base/base64url.ts";
@@ -137,6 +138,7 @@ export async function checkValues(round: Round): Promise<void> {
     [samples[at].bytes, samples[at].contentType, `"${revisions[at]}"`],
   );
   await checkReplay(http, `/key/${name}`);
+  await checkEditedJson(round, `${name}.edited`);
 
   // A retry counts only the keys that were left.
   const { deletedCount } = await kv.clear({ prefix }, { timeoutMs: TIMEOUT_MS });
@@ -154,6 +156,16 @@ export async function checkValues(round: Round): Promise<void> {
     assertEquals(own.map(({ type }) => type), ["put", "delete"]);
     assertEquals(show([own[0]]), [expected[i]]);
   }
+}
+
+/** Checks that a JSON value stays readable after a write in place, whether or not that breaks it. */
+async function checkEditedJson({ env, kv }: Round, key: string): Promise<void> {
+  if (env.featureLevel() < Feature.editedTypes) return;
+  const [value, expected] = env.random.pick([[",2]", [1, 2]], [']},{"a":', '[1]},{"a":']] as const);
+  await kv.set(key, [1]);
+  await kv.txn({ then: [{ op: "splice", key, offset: 2, value }] });
+  const entries = await Array.fromAsync(kv.list({ prefix: key }));
+  assertEquals(entries.map((entry) => entry.value), [expected]);
 }
 
 /** Checks that an idempotency key replays its result, and rejects a different request. */

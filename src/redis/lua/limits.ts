@@ -25,6 +25,9 @@ export class LimitExceeded extends Error {
 const RESERVED_MS = 30;
 const RUN_MS_MAX = REDIS_SCRIPT_MS_MAX - RESERVED_MS;
 
+/** Time before the first reading of the CPU time, which is a system call. Most work ends sooner. */
+const UNMEASURED_MS = 1;
+
 export interface DeadlineOptions {
   readonly clock: Clock;
   /** The CPU time that the process has used, if the platform reports it. */
@@ -40,19 +43,22 @@ export interface DeadlineOptions {
  */
 export class Deadline {
   readonly #options: DeadlineOptions;
-  readonly #startCpuSeconds: number | undefined;
+  readonly #startMs: number;
+  #startCpuSeconds: number | undefined;
   /** The earliest time at which the limit can be reached. */
   #dueMs: number;
 
   constructor(options: DeadlineOptions) {
     this.#options = options;
-    this.#startCpuSeconds = options.cpuSeconds?.();
-    this.#dueMs = options.clock.monotonicMs() + RUN_MS_MAX;
+    this.#startMs = options.clock.monotonicMs();
+    this.#dueMs = this.#startMs + RUN_MS_MAX;
   }
 
   /** Throws {@linkcode LimitExceeded} if the limit is reached. */
   check(): void {
     const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs < this.#startMs + UNMEASURED_MS) return;
+    this.#startCpuSeconds ??= this.#options.cpuSeconds?.();
     if (nowMs < this.#dueMs) return;
     const leftMs = this.#startCpuSeconds === undefined
       ? 0

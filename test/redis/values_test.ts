@@ -1,7 +1,12 @@
 // Tests the conversions between Redis strings and store values.
 
 import { assertEquals } from "@std/assert";
-import { REDIS_BYTES_TYPE, REDIS_TEXT_TYPE } from "../../src/base/content_type.ts";
+import {
+  BYTES_TYPE,
+  REDIS_BYTES_TYPE,
+  REDIS_TEXT_TYPE,
+  TEXT_TYPE,
+} from "../../src/base/content_type.ts";
 import { valueTooLong } from "../../src/redis/errors.ts";
 import { checkValueSizes, toStoreValue } from "../../src/redis/values.ts";
 import { replies } from "./client.ts";
@@ -19,17 +24,18 @@ Deno.test("a string is stored as text only if it is valid UTF-8, and may fill th
   ]);
 });
 
-Deno.test("a command that breaks a JSON value leaves text or bytes, also in a transaction", async () => {
+Deno.test("a command that breaks a JSON value leaves text or bytes, which Redis does not own", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   const options = { timeoutMs: 1000, forward: "forward" };
   const rows = [
-    [["APPEND k x"], REDIS_TEXT_TYPE],
+    [["APPEND k x"], TEXT_TYPE],
     [["SETRANGE k 1 7"], "application/json"],
-    [["SETBIT k 0 1"], REDIS_BYTES_TYPE],
-    [["BITFIELD k SET u8 #0 65 SET u8 #4000 65"], REDIS_TEXT_TYPE],
+    [["SETBIT k 0 1"], BYTES_TYPE],
+    [["BITFIELD k SET u8 #0 65 SET u8 #4000 65"], TEXT_TYPE],
     [["BITFIELD k SET u8 #1 55 SET u8 #4001 55"], "application/json"],
-    [["MULTI", "APPEND k x", "LPUSH list a", "APPEND k y", "EXEC"], REDIS_TEXT_TYPE],
+    [["MULTI", "APPEND k x", "LPUSH list a", "APPEND k y", "EXEC"], TEXT_TYPE],
+    [["MULTI", "SETRANGE k 6000 ,", "APPEND k 2]", "EXEC"], "application/json"],
   ];
   for (const [commands, expected] of rows) {
     const value = new TextEncoder().encode(JSON.stringify(Array(3000).fill(1)));

@@ -2,13 +2,7 @@
 // verbatim, so a value may keep a JSON type only while it is JSON (invariant: json-is-json).
 
 import { bytesFromLatin1, isUtf8 } from "../../base/bytes.ts";
-import {
-  BYTES_TYPE,
-  isJson,
-  isRedisType,
-  TEXT_TYPE,
-  toRedisType,
-} from "../../base/content_type.ts";
+import { BYTES_TYPE, isJson, TEXT_TYPE } from "../../base/content_type.ts";
 import { JsonFault, JsonScan } from "../../base/json_scan.ts";
 import { JSON_DEPTH_MAX } from "../../base/limits.ts";
 import type { ContentType } from "../types.ts";
@@ -23,19 +17,17 @@ function isWellFormed(bytes: Uint8Array): boolean {
 }
 
 /**
- * Returns the type that replaces `kept` after bytes of the type `written` have changed the value,
- * or undefined if `kept` stays. Only the Redis frontend writes parts under a JSON type, and those
- * complete a collection that it has encoded itself.
+ * Returns the type of a value that had the type `kept`, after a write of bytes of the type `written`.
+ * Only the Redis frontend writes parts under a JSON type, and those complete a collection that it
+ * has encoded itself.
  */
 export function findEditedType(
   kept: ContentType,
   written: ContentType,
   value: string,
-): ContentType | undefined {
-  if (kept === written || !isJson(kept)) return undefined;
+): ContentType {
+  if (kept === written || !isJson(kept)) return kept;
   const bytes = bytesFromLatin1(value);
-  const isText = isUtf8(bytes);
-  if (isText && isWellFormed(bytes)) return undefined;
-  const type = isText ? TEXT_TYPE : BYTES_TYPE;
-  return isRedisType(written) ? toRedisType(type) : type;
+  if (!isUtf8(bytes)) return BYTES_TYPE;
+  return isWellFormed(bytes) ? kept : TEXT_TYPE;
 }

@@ -68,6 +68,8 @@ export class Overlay {
   readonly #written = new Map<Key, RecordView | undefined>();
   /** Buffered writes, in the order in which watchers will see them. */
   readonly changes: Change[] = [];
+  /** JSON types that the keys' last writes have broken. A further write in place can mend them. */
+  lostTypes: Map<Key, ContentType> | undefined;
   /** List sizes of the large collections that this transaction edited or moved. */
   readonly #lists = new Map<Key, CountedLists>();
   /** Versions of those collections after the edits and moves. */
@@ -218,6 +220,7 @@ export class Overlay {
     live: RecordView | undefined,
     lists?: ListsChange,
   ): Revision {
+    this.lostTypes?.delete(key);
     const lease = this.#leaseAfter(key, expiry, live);
     const expiresAtMs = lease === undefined ? this.resolveExpiry(expiry, live) : undefined;
     if (live === undefined) this.#reap(key);

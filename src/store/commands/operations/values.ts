@@ -216,8 +216,13 @@ function lengthen(
   const value = head + latin1FromBytes(operation.bytes) + old.slice(end);
   // Reading a character makes V8 flatten the concatenated string, which is otherwise a rope.
   value.charCodeAt(0);
-  const editedType = live !== undefined && work.overlay.level >= Feature.editedTypes
-    ? findEditedType(live.contentType, operation.contentType, value)
-    : undefined;
-  return { kind: "length", length, revision: work.change(operation, value, live, editedType) };
+  const { overlay } = work;
+  if (live === undefined || overlay.level < Feature.editedTypes) {
+    return { kind: "length", length, revision: work.change(operation, value, live) };
+  }
+  const kept = overlay.lostTypes?.get(live.key) ?? live.contentType;
+  const editedType = findEditedType(kept, operation.contentType, value);
+  const revision = work.change(operation, value, live, editedType);
+  if (editedType !== kept) (overlay.lostTypes ??= new Map()).set(live.key, kept);
+  return { kind: "length", length, revision };
 }

@@ -102,13 +102,25 @@ Deno.test("a value keeps its JSON type only while it is JSON", () => {
     ["[1]", spliceOf("a", 9, " "), TEXT_TYPE],
     ["[1]x", appendOf("a", ""), TEXT_TYPE],
     ['"x"', invalidUtf8, BYTES_TYPE],
-    ["1", { ...appendOf("a", "x"), contentType: REDIS_TEXT_TYPE }, REDIS_TEXT_TYPE],
+    ["1", { ...appendOf("a", "x"), contentType: REDIS_TEXT_TYPE }, TEXT_TYPE],
   ];
   for (const [value, operation, expected] of rows) {
     assertEquals(editJson(Level.Events, value, operation), expected, value);
   }
   assertEquals(editJson(Level.Events, "[]", appendOf("a", "x"), SET), TEXT_TYPE);
   assertEquals(editJson(Level.Events, "1", appendOf("a", "x"), "text/csv"), "text/csv");
+});
+
+Deno.test("JSON may be invalid between the operations of one transaction", () => {
+  const findType = (...between) => {
+    const driver = new Driver(Level.Events);
+    driver.put("a", "[1]", { contentType: "application/json" });
+    run(driver, [spliceOf("a", 2, ","), ...between, appendOf("a", "2]")]);
+    return operate(driver, { kind: "get", key: "a" }).record.contentType;
+  };
+  assertEquals(findType(), "application/json");
+  const value = new TextEncoder().encode("[1,");
+  assertEquals(findType({ kind: "put", key: "a", value, contentType: TEXT }), TEXT);
 });
 
 Deno.test("an earlier level's log replays with the JSON type that it kept", () => {

@@ -60,10 +60,10 @@ const FULL_BYTES = Math.ceil(1.01 * MEMORY_MAX_BYTES);
 /** The documented error of a deadline beside a clock that drifts by a tenth. */
 const DRIFT_LEAD_MS = 100;
 /**
- * The documented error between correct clocks. It shows beside a wrong wall clock, because the
- * median is then the later of two estimates (seed 960129).
+ * The documented error between correct clocks. A leader follows the median of its peers' clocks,
+ * which it knows only up to the varying delay of their pings.
  */
-const JUMP_LEAD_MS = 50;
+const LEAD_MS = 50;
 /** Faults that restart no node, so that every node keeps knowing the clocks of the others. */
 const NON_RESTARTING_KINDS: readonly string[] = [
   ...["pause", "partition", "isolate", "bridge", "ring", "one-way", "clog", "slow-link", "refuse"],
@@ -612,7 +612,7 @@ export class ApiWorkload {
     const mayLag = this.#env.hasClockFaults || this.#env.mayExpireLate && hasRestarts;
     const clock: ClockBounds = {
       lagMs: mayLag ? Infinity : LAG_MS,
-      leadMs: this.#env.hasDrift ? DRIFT_LEAD_MS : this.#env.mayExpireLate ? JUMP_LEAD_MS : 0,
+      leadMs: this.#env.hasDrift ? DRIFT_LEAD_MS : LEAD_MS,
       lingerMs: 500,
       stableFromMs: hasFaults ? this.#calmFromMs + 2000 : 0,
       holds: this.#expiryHolds.holds,

@@ -55,7 +55,8 @@ export class Scenes {
   async #burst(kv: Kv, { durationMs, valueBytes }: Burst): Promise<void> {
     const stage = this.#stage;
     const { geography } = stage.network;
-    const rate = BURST_BYTES_PER_SECOND * (this.#options.replication - 1);
+    const readReplicaCount = stage.nodes.length - this.#voters.length;
+    const rate = BURST_BYTES_PER_SECOND * (this.#options.replication - 1 + readReplicaCount);
     for (const { name } of this.#voters) geography.limit(name, rate).down.setRate(Infinity);
     const value = stage.random.bytes(valueBytes);
     const length = Math.ceil(BURST_BYTES_PER_SECOND * durationMs / 1000 / valueBytes);

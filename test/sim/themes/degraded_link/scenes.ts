@@ -1,6 +1,7 @@
 // The scenes of the theme `degraded-link`. The SDK writes and reads on a schedule, with its
 // defaults, so that a slow cluster does not reduce the load.
 
+import { REQUEST_TIMEOUT_MS_MAX } from "../../../../src/base/limits.ts";
 import { connect, type Kv } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { replicasOf } from "../../world/cluster_state.ts";
@@ -44,7 +45,12 @@ export class Scenes {
   /** Plays a scene, heals its fault, and throws the first violation. */
   async play(scene: Scene): Promise<void> {
     const urls = this.#voters.map(({ name }) => `http://${name}:80`);
-    await using kv = await connect(urls, { fetch: this.#stage.fetchAtHome, fetchMayResend: false });
+    const isPatient = scene.kind === "burst" && !scene.resends;
+    await using kv = await connect(urls, {
+      fetch: this.#stage.fetchAtHome,
+      fetchMayResend: false,
+      attemptTimeoutMs: isPatient ? REQUEST_TIMEOUT_MS_MAX : undefined,
+    });
     await using _ = this.#startLoad(kv, scene);
     await sleep(WARM_UP_MS);
     this.#stage.note(JSON.stringify(scene));
@@ -52,7 +58,7 @@ export class Scenes {
     else await (scene.kind === "collapse" ? this.#collapse(scene) : this.#delay(scene));
   }
 
-  async #burst(kv: Kv, { durationMs, valueBytes }: Burst): Promise<void> {
+  async #burst(kv: Kv, { durationMs, valueBytes, resends }: Burst): Promise<void> {
     const stage = this.#stage;
     const { geography } = stage.network;
     const readReplicaCount = stage.nodes.length - this.#voters.length;
@@ -66,8 +72,11 @@ export class Scenes {
     await Promise.all(Array.from({ length }, (_, i) => kv.set(`burst${i}`, value, options)))
       .catch((cause) => stage.fail("a burst takes about its link's time", `${cause}`));
     this.#isRecovering = false;
-    if (stage.resignations > resignations) {
-      stage.fail("a leader that drains a burst stays", "a leader has resigned");
+    // Forwarded writes delay a follower's acknowledgements, which looks like a leader's narrow link.
+    // Each voter may then try once (invariant: narrow-leaders-resign).
+    const count = stage.resignations - resignations;
+    if (count > (resends ? this.#voters.length : 0)) {
+      stage.fail("a leader that drains a burst stays", `${count} leaders have resigned`);
     }
     await sleep(CHECKED_MS);
     for (const { name } of this.#voters) geography.widen(name);

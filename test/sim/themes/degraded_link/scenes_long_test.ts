@@ -17,6 +17,13 @@ const CASES = {
     kind: "burst",
     durationMs: 20_000,
     valueBytes: 10_240,
+    resends: false,
+  },
+  "a burst that its client repeats through other nodes is stored, and the lead comes to rest": {
+    kind: "burst",
+    durationMs: 9000,
+    valueBytes: 2048,
+    resends: true,
   },
   "a read replica keeps up while other traffic fills a buffer on its path": {
     kind: "foreign-delay",

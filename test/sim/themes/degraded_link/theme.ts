@@ -31,6 +31,8 @@ export interface Burst {
   /** Time in which one leader's link carries the values. */
   readonly durationMs: number;
   readonly valueBytes: number;
+  /** Whether the client repeats its slow writes through the other nodes, as it does by default. */
+  readonly resends: boolean;
 }
 
 export type Scene = Collapse | ForeignDelay | Burst;
@@ -49,7 +51,8 @@ const KiB = 1024;
 function drawScene(random: SeededRandom): Scene {
   if (random.chance(0.25)) {
     const valueBytes = random.pick([2, 10, 50]) * KiB;
-    return { kind: "burst", durationMs: random.pick([4000, 9000, 20_000]), valueBytes };
+    const durationMs = random.pick([4000, 9000, 20_000]);
+    return { kind: "burst", durationMs, valueBytes, resends: random.stream("resends").chance(0.5) };
   }
   if (random.chance(0.4)) {
     const [delayMs, fillMs] = [random.pick([250, 400, 600]), random.pick([1, 2000, 6000])];

@@ -1,5 +1,6 @@
 // Tests the page requests of `GET /keys`, the ends of its responses and the release of snapshots.
 
+import { setImmediate } from "node:timers";
 import { assert, assertEquals } from "@std/assert";
 import {
   RESPONSE_CHUNK_SIZE_BYTES as CHUNK,
@@ -9,6 +10,7 @@ import {
 import { readWatchCursor } from "../../../src/http/cursor_codec.ts";
 import { handleScan } from "../../../src/http/scan/scan_route.ts";
 import { largeTest } from "../../support/scale.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
 import {
   assertRows,
   createClient,
@@ -47,7 +49,7 @@ function setUp(pages, value = "v") {
       };
       return { pages: [page], failures: new Map() };
     },
-  });
+  }, new VirtualClock({ runsDeferred: true }));
   const scan = (query, headers, more) => {
     const request = createRequest("GET", `/keys?${query}`, headers);
     return handleScan(request, deps, createContext(request, more));
@@ -78,6 +80,13 @@ Deno.test("a stale scan asks each partition for the highest index that it has se
     [boundsOf(1), boundsOf(2)],
     [{ maxStalenessMs: 5, minApplied: 2 }, { maxStalenessMs: 5 }],
   );
+});
+
+Deno.test("other work gets a turn between a slow read and its response", async () => {
+  const order = [];
+  setImmediate(() => order.push("other"));
+  await setUp(["a"]).scan("").then(() => order.push("response"));
+  assertEquals(order, ["other", "response"]);
 });
 
 Deno.test("a count adds up its pages, at the index of the first", async () => {

@@ -88,6 +88,32 @@ export function elementSlices(text: string, start = 0): Slice[] {
   return elements;
 }
 
+/** The range of a record in a page, and that of its `value` with the surrounding whitespace. */
+export interface RecordSlice extends Slice {
+  readonly value: Slice | undefined;
+}
+
+/** Returns the ranges of the records in the array at `start`, and scans each value only once. */
+export function recordSlices(text: string, start: number): RecordSlice[] {
+  const records: RecordSlice[] = [];
+  let at = skipSpace(text, skipSpace(text, start) + 1);
+  while (text.charCodeAt(at) === OPEN_BRACE) {
+    const recordStart = at;
+    let value: Slice | undefined;
+    for (at = skipSpace(text, at + 1); text.charCodeAt(at) === QUOTE;) {
+      const isValue = text.startsWith('"value"', at);
+      const valueStart = skipSpace(text, skipString(text, at)) + 1;
+      at = skipSpace(text, skipValue(text, skipSpace(text, valueStart)));
+      if (isValue) value = { start: valueStart, end: at };
+      if (text.charCodeAt(at) === COMMA) at = skipSpace(text, at + 1);
+    }
+    records.push({ start: recordStart, end: ++at, value });
+    at = skipSpace(text, at);
+    if (text.charCodeAt(at) === COMMA) at = skipSpace(text, at + 1);
+  }
+  return records;
+}
+
 /**
  * Returns the source of the field `name`, including surrounding whitespace, in the object at
  * `start`. Returns undefined if there is no such field.

@@ -7,7 +7,7 @@ import { EDGE_REPORT_HEADER, type EdgeReport, encodeEdgeReport } from "../../bas
 import type { PartitionId } from "../../base/ids.ts";
 import { SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import type { AgeClock, Timestamp } from "../../client/cache/cache_state.ts";
-import { elementSlices, fieldSlices, fieldSource } from "../../client/encoding/json_slices.ts";
+import { fieldSource, recordSlices } from "../../client/encoding/json_slices.ts";
 import { EventParser } from "../../client/watches/sse.ts";
 import { decodeBase64Url, encodeBase64Url } from "../../base/base64url.ts";
 import { clusterIdSuffix, stripClusterIdSuffix } from "../../http/cluster_id_suffix.ts";
@@ -63,11 +63,12 @@ export interface Poll extends ClockReading {
   } | undefined;
 }
 
+const PAGE_HEAD = '{"keys":[';
+
 /** A record or an event in JSON. */
 interface ItemDocument extends Pick<Change, "partition" | "revision" | "subIndex" | "evicted"> {
   readonly key?: string;
   readonly key64?: string;
-  readonly value?: unknown;
   readonly encoding?: "base64";
   readonly long?: true;
   readonly contentType?: string;
@@ -84,14 +85,15 @@ function decodeKey({ key, key64 }: Pick<ItemDocument, "key" | "key64">): Key {
   return key === undefined ? decodeBase64Url(key64!)! : toLatin1(key);
 }
 
+/** Decodes a record's value from the JSON `source` of that field. */
 function decodeValue(
-  text: string,
-  { value, encoding, long, contentType }: ItemDocument,
+  { encoding, long, contentType }: ItemDocument,
+  source: string | undefined,
 ): StoredValue {
   if (long) return COLLECTION_MARKER;
-  if (value === undefined) return "";
-  if (encoding === "base64") return latin1FromBytes(bytesFromLatin1(atob(String(value))));
-  return toLatin1(isJson(contentType!) ? fieldSource(text, "value")! : String(value));
+  if (source === undefined) return "";
+  if (encoding === "base64") return latin1FromBytes(bytesFromLatin1(atob(JSON.parse(source))));
+  return toLatin1(isJson(contentType!) ? source : JSON.parse(source));
 }
 
 function toIndexes(byPartition: Readonly<Record<string, number>> = {}): [PartitionId, number][] {
@@ -151,20 +153,20 @@ export class PrefixReader {
       headers: { accept: `application/json;max-bytes=${this.#transferBytes}` },
       signal,
     });
-    const fields = fieldSlices(text);
-    if (!fields.has("watchCursor")) throw new FollowError("unreachable", "no node has sent a page");
-    const parseField = (name: string) =>
-      JSON.parse(text.slice(fields.get(name)?.start, fields.get(name)?.end));
-    checkCluster(parseField("watchCursor"), home);
-    const records = elementSlices(text, fields.get("keys")!.start).map(({ start, end }) => {
-      const source = text.slice(start, end);
-      return this.#decodeRecord(source, JSON.parse(source));
+    if (!text.startsWith(PAGE_HEAD)) {
+      throw new FollowError("unreachable", "no node has sent a page");
+    }
+    const slices = recordSlices(text, PAGE_HEAD.length - 1);
+    const page = JSON.parse(PAGE_HEAD + text.slice(slices.at(-1)?.end ?? PAGE_HEAD.length));
+    checkCluster(page.watchCursor, home);
+    const records = slices.map(({ start, end, value }) => {
+      // The copy keeps a JSON value as it is written, so only the other fields are parsed.
+      const rest = value === undefined
+        ? text.slice(start, end)
+        : `${text.slice(start, value.start)}0${text.slice(value.end, end)}`;
+      return this.#decodeRecord(JSON.parse(rest), value && text.slice(value.start, value.end));
     });
-    return {
-      records,
-      cursor: parseField("cursor") ?? undefined,
-      receivedAt: this.#deps.ages.now(),
-    };
+    return { records, cursor: page.cursor ?? undefined, receivedAt: this.#deps.ages.now() };
   }
 
   /** Polls for changes, and reports the proxy's state with the request. */
@@ -258,12 +260,12 @@ export class PrefixReader {
     }
   }
 
-  #decodeRecord(text: string, document: ItemDocument): RecordView {
+  #decodeRecord(document: ItemDocument, valueSource: string | undefined): RecordView {
     const { contentType = "", revision, createRevision = 0, ttlMs } = document;
     if (contentType !== this.#contentType) this.#contentType = contentType;
     return {
       key: decodeKey(document),
-      value: decodeValue(text, document),
+      value: decodeValue(document, valueSource),
       contentType: this.#contentType,
       revision,
       createRevision,
@@ -276,7 +278,7 @@ export class PrefixReader {
   #decodeChange(event: string, text: string): Change {
     const document: ItemDocument = JSON.parse(text);
     const { partition, subIndex, evicted } = document;
-    const record = this.#decodeRecord(text, document);
+    const record = this.#decodeRecord(document, fieldSource(text, "value"));
     if (event === "put") return { ...record, kind: "put", partition, subIndex };
     const { key, revision } = record;
     return {

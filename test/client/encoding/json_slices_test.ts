@@ -5,6 +5,7 @@ import {
   elementSlices,
   fieldSlices,
   fieldSource,
+  recordSlices,
   skipString,
   skipValue,
 } from "../../../src/client/encoding/json_slices.ts";
@@ -44,4 +45,16 @@ Deno.test("a nested object or array is read only up to its own end", () => {
 Deno.test("elements are found between any whitespace, and a truncated array ends", () => {
   assertEquals(elements(' [ "a" ,\n{} , [1] ] '), ['"a"', "{}", "[1]"]);
   assertEquals(elements("[1,2"), ["1", "2"]);
+});
+
+Deno.test("a page's records and their values are found, whatever the values contain", () => {
+  const records = [
+    ['{"key":"value","value": {"value":"]}\\\\"} ,"values":1}', ' {"value":"]}\\\\"} '],
+    ['{ "key":"\\"value\\":2" }', undefined],
+    ['{"value":12}', "12"],
+  ];
+  const text = `{"keys":[ ${records.map(([record]) => record).join(" , ")} ],"value":0}`;
+  const cut = (slice) => slice && text.slice(slice.start, slice.end);
+  assertEquals(recordSlices(text, 8).map((slice) => [cut(slice), cut(slice.value)]), records);
+  assertEquals(recordSlices("[]", 0), []);
 });

@@ -1,7 +1,7 @@
 // A cursor that validates and hashes the records of a `Records` payload (`records.ts`), without
 // decoding their values.
 
-import { BytesReader } from "../base/codec.ts";
+import { BytesReader, CodecError } from "../base/codec.ts";
 import { readContentType } from "../store/entries/fields.ts";
 import { ReceivedRecord } from "../store/records/record_page.ts";
 import { isCollectionMarker, PLAIN, readStoredBytes } from "../store/value.ts";
@@ -48,7 +48,11 @@ export class RecordHasher {
       const value = readStoredBytes(reader);
       this.isCollection = isCollectionMarker(value);
       const head = { key, contentType, revision, createRevision, expiresAtMs: undefined };
-      recordHash(new ReceivedRecord(head, value), this.hash);
+      try {
+        recordHash(new ReceivedRecord(head, value), this.hash);
+      } catch (cause) {
+        throw new CodecError("Cannot read a record: its compressed value is damaged", { cause });
+      }
     }
     return true;
   }

@@ -15,12 +15,6 @@ import {
 import type { HeadroomMeter } from "../headroom.ts";
 import { decodeRecord } from "./accessor.ts";
 
-/**
- * Share of a full cache that is freed at once. Starting an iteration skips all deleted entries, so
- * it must not happen for every new entry.
- */
-const EVICTED_SHARE = 1 / 16;
-
 interface CacheEntry {
   readonly kind: Kind;
   readonly collection: InlineCollection;
@@ -83,10 +77,10 @@ export class DecodedCache {
     if (before !== undefined) this.#drop(key, before);
     this.#entries.set(key, entry);
     this.#sizeBytes += entry.sizeBytes;
-    const { sizeBytesMax } = this.#capacity;
-    if (this.#sizeBytes <= sizeBytesMax) return;
+    // Starting an iteration skips all deleted entries, so it must not happen on every call.
+    if (this.#sizeBytes <= this.#capacity.sizeBytesMax) return;
     for (const [oldest, entry] of this.#entries) {
-      if (this.#sizeBytes <= (oldest === key ? 1 : 1 - EVICTED_SHARE) * sizeBytesMax) break;
+      if (this.#sizeBytes <= this.#capacity.sizeBytesMax) break;
       this.#drop(oldest, entry);
     }
   }

@@ -34,7 +34,7 @@ export class EdgeProxy {
     return this.#running!.line.map(({ to }) => to);
   }
 
-  /** Describes the exit of a proxy that has ended by itself. */
+  /** Describes the exit of a proxy that the runner did not stop. */
   describeExit(): string | undefined {
     const { process } = this.#running!.process;
     if (process?.exit === undefined) return undefined;
@@ -88,7 +88,7 @@ export class EdgeProxy {
   async restart(): Promise<void> {
     const { process } = this.#running!;
     await process.stop("SIGKILL");
-    // An interruption may have closed the run meanwhile.
+    // An interruption may have closed the run during the wait.
     if (!this.#resources.disposed) process.start();
   }
 

@@ -60,7 +60,7 @@ function sellMany(
 
 /**
  * Lets `inFlight` tills sell in alternating rounds: at SQLite, at a proxy whose line is cut, and at
- * a proxy that delivers meanwhile.
+ * a proxy that is delivering.
  */
 async function compareWithSqlite(bench: OutboxBench, inFlight: number) {
   const [port] = freePorts(1);
@@ -115,7 +115,7 @@ async function measureLone(bench: OutboxBench): Promise<void> {
 
 /**
  * Delivers the sales of an outage. A `voucher` is rejected by a comparison, because another shop
- * has used it, and a `counter` by an increment, because one item's stock is no integer.
+ * has used it, and a `counter` by an increment, because one item's stock is not an integer.
  */
 async function measureBacklog(
   bench: OutboxBench,
@@ -136,7 +136,7 @@ async function measureBacklog(
     if (cause === "counter") return { items: [pickItem(), ITEM_COUNT] };
     return { voucher: nameVoucher(n / REJECTED_EVERY) };
   });
-  // A new process dials at once, so the time includes no random wait for the next retry.
+  // A new process dials immediately, so the time includes no random wait for the next retry.
   await shop.kill();
   await shop.line.heal();
   await shop.start();
@@ -156,7 +156,7 @@ async function measureBacklog(
   throw new Error(`Of ${sales} sales, home has applied ${applied} and rejected ${recorded}`);
 }
 
-/** Counts the traffic of two idle proxies at once. Only the second has an outbox. */
+/** Counts the traffic of two idle proxies concurrently. Only the second has an outbox. */
 async function measureIdle(bench: OutboxBench): Promise<void> {
   const { seconds } = bench.flags;
   await using plain = await Shop.open(bench, 0);

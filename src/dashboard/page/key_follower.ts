@@ -37,7 +37,7 @@ export class KeyFollower {
     return this.error === "" && isRecent(this.#checkedMs);
   }
 
-  /** What became of a key that is gone, if a poll has seen it. */
+  /** The change that removed the key, if a poll has seen it. */
   get fate(): "has expired" | "was evicted" | "was deleted" | undefined {
     const { event = "put", evicted } = this.#lastChange ?? {};
     if (event === "put") return undefined;
@@ -48,7 +48,7 @@ export class KeyFollower {
     this.#closed.abort();
   }
 
-  /** Reads the key now. It never rejects. A record that `isOutdated` is not shown meanwhile. */
+  /** Reads the key now. It never rejects. A record that `isOutdated` is hidden during the read. */
   async read({ isOutdated = false } = {}): Promise<void> {
     if (isOutdated) [this.shown, this.isGone] = [undefined, false];
     const turn = ++this.#readsBegun;
@@ -85,7 +85,7 @@ export class KeyFollower {
     }
   }
 
-  /** Notes the key's changes, and returns whether its partition could tell them. */
+  /** Notes the key's changes, and returns whether its partition could report them. */
   async #poll(): Promise<boolean> {
     const key = { key64: encodeKey64(this.#name) };
     const poll = await pollChanges(key, this.#cursor, this.#closed.signal).catch(() => {});

@@ -1,6 +1,6 @@
-// Decides whether the line is too narrow for every version of a prefix's keys. The proxy then asks
-// only for their latest states. A burst that the line carries quickly is no lag, so that local
-// watches miss nothing of it.
+// Decides whether the line is too narrow for every version of a prefix's keys. The proxy then
+// requests only their latest states. A burst that the line carries quickly is no lag, so that
+// local watches see all its changes.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { Poll } from "./prefix_reader.ts";
@@ -9,7 +9,7 @@ import type { Poll } from "./prefix_reader.ts";
 const BACKLOG_MS = 1000;
 /** Time on the line above which the versions of one poll, about a second's, prolong a lag. */
 const HEAVY_POLL_MS = 500;
-/** Time after the last sign of a lag at which the proxy asks for every version again. */
+/** Time after the last sign of a lag at which the proxy requests every version again. */
 const CALM_MS = 10_000;
 
 export class LagDetector {

@@ -1,5 +1,5 @@
-// Tells a node's response from that of a captive portal or a gateway, which can have any status and
-// says nothing about the request's outcome. A node echoes `Pontoon-Cluster`. While a member of
+// Distinguishes a node's response from a captive portal's or a gateway's, which can have any status
+// and proves no outcome of the request. A node echoes `Pontoon-Cluster`. While a member of
 // 0.10.0 remains, a response without the echo is identified by its other headers and its body.
 
 import { CLUSTER_HEADER, MISDIRECTED_STATUS } from "../../http/cluster_fence.ts";
@@ -15,7 +15,7 @@ const API_TYPE =
 const PAGE_TARGET = /^\/(?:docs|dashboard\/?)?(?:\?|$)/;
 const KEY_TARGET = /^\/key(?:[/?]|$)/;
 
-/** Returns whether a text is a problem document of Pontoon. */
+/** Returns whether a string is a problem document of Pontoon. */
 export function isOwnProblem(text: string): boolean {
   return text.includes(`"${PROBLEM_URN}`);
 }

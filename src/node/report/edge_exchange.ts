@@ -1,6 +1,6 @@
 // Copies the reports of edge proxies between the nodes by anti-entropy, so that a silent proxy stays
 // listed while nodes restart one at a time. A node pulls its peers' registers when it starts, and
-// then every minute. It pushes a new tombstone at once. Nothing goes through the log.
+// then every minute. It pushes a new tombstone immediately. Nothing goes through the log.
 
 import { type BytesReader, BytesWriter } from "../../base/codec.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
@@ -11,11 +11,11 @@ import { decodeJsonResponse, encodeReportRequest, tryDecode } from "../peer/peer
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { EdgeCopy, EdgeReports, ProxyId } from "./edge_reports.ts";
 
-/** Start count of a report request that asks for the registers. 0.9.0 sends its report instead. */
+/** Start count of a report request that pulls the registers. 0.9.0 sends its report instead. */
 export const LIST_EDGES = -2;
 
 const COPY_INTERVAL_MS = 60_000;
-/** Peers that are asked per interval. A larger cluster asks in turn, and spreads copies of copies. */
+/** Peers that are pulled per interval. In a larger cluster they rotate, and pass copies on. */
 const COPY_PEERS_MAX = 4;
 /** Time to wait for a copy in the background, and the pause after a failure. */
 const COPY_TIMEOUT_MS = 10_000;
@@ -36,7 +36,7 @@ function encodeRequest(toForget: readonly ProxyId[]): Uint8Array {
 export class EdgeExchange {
   readonly #deps: NodeDeps;
   readonly #reports: EdgeReports;
-  /** For each peer that was asked, the time from which it may be asked again. */
+  /** The time of the next pull from each peer that has had one. */
   readonly #dueMs = new Map<NodeId, number>();
   #nextCheckMs = 0;
 

@@ -1,6 +1,7 @@
 // LRU cache of decoded inline collections, validated by revision, so that consecutive commands on a
 // key need not parse its JSON again.
 
+import { LRUCache } from "lru-cache";
 import type { Revision } from "../../base/ids.ts";
 import { REDIS_KEPT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { storedLength } from "../../store/mod.ts";
@@ -30,18 +31,19 @@ interface Capacity {
 }
 
 export class DecodedCache {
-  /** Entries by key, least recently used first. */
-  readonly #entries = new Map<Key, CacheEntry>();
-  /** Total stored size of the cached collections. */
-  #sizeBytes = 0;
+  readonly #entries: LRUCache<Key, CacheEntry>;
   readonly #meterHeadroom: (() => HeadroomMeter) | undefined;
-  readonly #capacity: Capacity;
+  readonly #memberBytes: number;
 
   constructor(
     meterHeadroom?: () => HeadroomMeter,
     capacity: Capacity = { sizeBytesMax: REDIS_KEPT_SIZE_BYTES_MAX, memberBytes: 0 },
   ) {
-    this.#capacity = capacity;
+    this.#entries = new LRUCache({
+      maxSize: capacity.sizeBytesMax,
+      sizeCalculation: ({ sizeBytes }) => sizeBytes,
+    });
+    this.#memberBytes = capacity.memberBytes;
     this.#meterHeadroom = meterHeadroom;
   }
 
@@ -50,12 +52,10 @@ export class DecodedCache {
    * commands modify it in place and may then be aborted. Call `keep` once the resulting record is
    * known.
    */
-  take<K extends Kind>({ key, revision }: RecordView, kind: K): InlineKinds[K] | undefined {
-    const entry = this.#entries.get(key);
-    if (entry === undefined) return undefined;
-    this.#drop(key, entry);
-    const isSame = entry.revision === revision && entry.kind === kind;
-    return isSame ? entry.collection as InlineKinds[K] : undefined;
+  take<K extends Kind>(record: RecordView, kind: K): InlineKinds[K] | undefined {
+    const collection = this.#find(record, kind);
+    this.#entries.delete(record.key);
+    return collection;
   }
 
   /**
@@ -64,29 +64,22 @@ export class DecodedCache {
    */
   read<K extends Kind>(record: RecordView | undefined, kind: K): CollectionKinds[K] | undefined {
     if (record === undefined) return undefined;
-    const collection = this.take(record, kind) ??
-      decodeRecord(record, kind, this.#meterHeadroom?.()) as InlineKinds[K];
+    const cached = this.#find(record, kind);
+    if (cached !== undefined) return cached;
+    const collection = decodeRecord(record, kind, this.#meterHeadroom?.()) as InlineKinds[K];
     const { key, revision, value } = record;
-    const sizeBytes = storedLength(value) + this.#capacity.memberBytes * countMembers(collection);
+    const sizeBytes = storedLength(value) + this.#memberBytes * countMembers(collection);
     this.keep(key, { kind, collection, revision, sizeBytes });
     return collection;
   }
 
   keep(key: Key, entry: CacheEntry): void {
-    const before = this.#entries.get(key);
-    if (before !== undefined) this.#drop(key, before);
     this.#entries.set(key, entry);
-    this.#sizeBytes += entry.sizeBytes;
-    // Starting an iteration skips all deleted entries, so it must not happen on every call.
-    if (this.#sizeBytes <= this.#capacity.sizeBytesMax) return;
-    for (const [oldest, entry] of this.#entries) {
-      if (this.#sizeBytes <= this.#capacity.sizeBytesMax) break;
-      this.#drop(oldest, entry);
-    }
   }
 
-  #drop(key: Key, { sizeBytes }: CacheEntry): void {
-    this.#entries.delete(key);
-    this.#sizeBytes -= sizeBytes;
+  #find<K extends Kind>({ key, revision }: RecordView, kind: K): InlineKinds[K] | undefined {
+    const entry = this.#entries.get(key);
+    const isSame = entry?.revision === revision && entry.kind === kind;
+    return isSame ? entry.collection as InlineKinds[K] : undefined;
   }
 }

@@ -17,3 +17,12 @@ Deno.test("reads share a collection until its revision changes or a writer takes
   cache.take(record, "list").push("uncommitted");
   assertEquals([cache.read(record, "list"), cache.read(undefined, "list")], [["b"], undefined]);
 });
+
+Deno.test("a full cache drops what was read least recently, and keeps nothing larger than itself", () => {
+  const cache = new DecodedCache(undefined, { sizeBytesMax: 10, memberBytes: 0 });
+  const [a, b, c] = ["a", "b", "c"].map((key) => ({ ...listAt(1, `["${key}"]`), key }));
+  const large = { ...listAt(1, '["0123456789"]'), key: "large" };
+  for (const record of [a, b, a, c, large]) cache.read(record, "list");
+  const taken = [a, b, c, large].map((record) => cache.take(record, "list"));
+  assertEquals(taken, [["a"], undefined, ["c"], undefined]);
+});

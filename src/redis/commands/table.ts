@@ -121,8 +121,6 @@ function find(request: readonly string[]): ResolvedCommand {
  * Bounds the work before a command runs: parsing its arguments, and routing and checking its keys.
  */
 function checkRequestSize(command: Command, words: readonly string[]): void {
-  const exceeds = (limit: string) =>
-    new CommandError(`ERR the command exceeds the limit of ${limit}`);
   if (words.length > REDIS_WORDS_MAX) throw exceeds(`${REDIS_WORDS_MAX} arguments`);
   if (words.length <= TXN_COMPARES_MAX && sumLengths(words) <= REDIS_KEYS_SIZE_BYTES_MAX) return;
   const keys = extractKeys(command, words);
@@ -133,6 +131,10 @@ function checkRequestSize(command: Command, words: readonly string[]): void {
   // them.
   const isAtomic = !("operations" in command) && command.group !== "scripting";
   if (isAtomic && keys.length > TXN_COMPARES_MAX) throw exceeds(`${TXN_COMPARES_MAX} keys`);
+}
+
+function exceeds(limit: string): CommandError {
+  return new CommandError(`ERR the command exceeds the limit of ${limit}`);
 }
 
 function sumLengths(texts: readonly string[]): number {

@@ -6,7 +6,7 @@ import { REDIS_TRY_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
 /** Time before the first reading of the CPU time, which is a system call. Most attempts end sooner. */
-const UNMEASURED_MS = 1;
+const UNMEASURED_MS = REDIS_TRY_MS_MAX / 4;
 /** Most time that pauses may add: two periods of a CPU quota, and well below an election timeout. */
 const PAUSED_MS_MAX = 200;
 

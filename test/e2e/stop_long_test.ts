@@ -52,7 +52,10 @@ Deno.test("a second process on a locked data directory exits with 73", async () 
   const [node] = cluster.nodes;
   const { code, stderr } = await cluster.runOnce(["--data", node.dataDir]);
   assertEquals(code, 73);
-  assertMatch(stderr, /^pontoon: Cannot use data directory .*another process holds its lock\n$/);
+  assertMatch(
+    stderr,
+    /^pontoon: Cannot use data directory .*another process holds its lock\. Stop .*\n$/,
+  );
 });
 
 Deno.test("an address in use causes a one-line error and exit code 69", async () => {

@@ -7,6 +7,7 @@
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import type { Key, Kv } from "../../client/mod.ts";
 import type { Revision } from "../../client/types.ts";
+import { mendBrokenJson } from "../transfer/broken_json.ts";
 import { bulkCallOptions, BulkWriter, type Change } from "../transfer/bulk_writer.ts";
 import { forEachLimited } from "../transfer/concurrency.ts";
 import type { Context } from "../context.ts";
@@ -54,7 +55,7 @@ export class MergeWriter {
     this.#kv = kv;
     this.#context = context;
     this.#source = source;
-    this.#creations = new BulkWriter(kv, context);
+    this.#creations = new BulkWriter(kv, context, mendBrokenJson(context));
   }
 
   /** Buffers a put whose approximate size is `sizeBytes`. */

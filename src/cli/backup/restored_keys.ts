@@ -19,7 +19,8 @@ import {
 } from "../../base/lock_keys.ts";
 import { DATABASES, prefixOfDatabase, splitDatabaseKey } from "../../redis_data/databases.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
-import { type InlineValue, isCollectionMarker } from "../../store/value.ts";
+import { type InlineValue, isCollectionMarker, plainValue } from "../../store/value.ts";
+import { findValidType } from "../transfer/broken_json.ts";
 import {
   findCollections,
   hashCollection,
@@ -89,6 +90,8 @@ export class RestoredKeys {
   passedCount = 0;
   /** The related prefixes under which `values` has left out a key. */
   readonly omittedPrefixes = new Set<string>();
+  /** Whether values have the types that a restore gives them (`broken_json.ts`), at a cost in time. */
+  hasValidTypes = false;
   readonly targetState: TargetState;
   /** For each queue whose keys `blocks` has yielded, the distance of its clock from the wall clock. */
   readonly queueClocksMs = new Map<string, number>();
@@ -164,7 +167,7 @@ export class RestoredKeys {
       if (endBytes <= startBytes) continue;
       const values: PlainValue[] = [];
       for (const write of this.#readLastWrites(block)) {
-        const { key, value = "", contentType = "" } = write;
+        const { key, value = "", contentType: stored = "" } = write;
         if (this.#findPrefix(key) === undefined || isCollectionMarker(value)) continue;
         if ("kind" in write && !isLivePut(write)) continue;
         const expiry = chooseExpiry(write, restorePoint, this.#policy);
@@ -173,6 +176,7 @@ export class RestoredKeys {
           continue;
         }
         const { ttlMs, wallDeadlineMs } = expiry;
+        const contentType = this.hasValidTypes ? findValidType(stored, plainValue(value)) : stored;
         const selected = this.#select({ key, value, contentType, ttlMs, wallDeadlineMs });
         if (selected !== undefined) values.push(selected);
       }
@@ -213,7 +217,7 @@ export class RestoredKeys {
     const { prefix, toPrefix } = this.#selection;
     const copied = state.content();
     const isAsCopied = !hasChanges && !state.hasLong && copied.expiring.count === 0;
-    if (isAsCopied && prefix + toPrefix === "") return copied;
+    if (isAsCopied && prefix + toPrefix === "" && !this.hasValidTypes) return copied;
     const sum = new ContentSum();
     for (const value of this.values()) {
       const hash = "lists" in value ? hashCollection(value) : recordHash(value);

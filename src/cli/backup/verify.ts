@@ -69,13 +69,18 @@ async function verifyFile(
   const found = await source.content();
   const isFound = (wanted: Content) => JSON.stringify(found) === JSON.stringify(wanted);
   if (isFound(content)) return context.note("kv: the cluster matches the backup");
-  const hasLastingKeys = found.lasting.hash === content.lasting.hash;
   // A restore leaves out the keys that have expired since.
-  const policy = { mode: "wall-clock", startMs } as const;
-  const computeUnexpired = () => new RestoredKeys(targetState, undefined, policy).computeContent();
-  if (hasLastingKeys && isFound(computeUnexpired())) {
+  const unexpired = new RestoredKeys(targetState, undefined, { mode: "wall-clock", startMs });
+  const hasSameTypes = found.lasting.hash === content.lasting.hash;
+  if (hasSameTypes && isFound(unexpired.computeContent())) {
     return context.note("kv: the cluster matches the backup, apart from keys that have expired");
   }
+  keys.hasValidTypes = unexpired.hasValidTypes = true;
+  const retyped = unexpired.computeContent();
+  if (isFound(retyped) || isFound(keys.computeContent())) {
+    return context.note("kv: the cluster matches the backup, apart from the types of invalid JSON");
+  }
+  const hasLastingKeys = hasSameTypes || found.lasting.hash === retyped.lasting.hash;
   const where = hasLastingKeys ? "only in keys with a TTL" : "in keys without a TTL";
   throw new Exit(
     EXIT.error,

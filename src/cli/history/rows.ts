@@ -13,6 +13,7 @@ import {
   truncate,
   valueText,
 } from "../format.ts";
+import { findValidType } from "../transfer/broken_json.ts";
 import { describeCounts } from "./advice.ts";
 import type { MassChange } from "./mass_changes.ts";
 import { formatDeadline } from "./options.ts";
@@ -36,13 +37,12 @@ export function toJsonLine(version: Version): string {
   const { type, key, revision, wallMs, fromMs, value, contentType } = version;
   if (type === "gap") return jsonLine({ type, fromMs, wallMs });
   const { isCopied, isRestorable = false, expiresAtMs, isLeased } = version;
+  const plain = value === undefined || isCollectionMarker(value) ? undefined : plainValue(value);
   const entry = !hasRevision(version) ? keyDocument(decodeLatin1(key)) : entryDocument({
     key: decodeLatin1(key),
-    value: value === undefined || isCollectionMarker(value)
-      ? undefined
-      : decodeLatin1(plainValue(value)),
+    value: plain && decodeLatin1(plain),
     revision,
-    contentType,
+    contentType: plain === undefined ? contentType : findValidType(contentType!, plain),
   });
   const long = isCollectionMarker(value) || undefined;
   return jsonLine({ type, ...entry, long, wallMs, isCopied, isRestorable, expiresAtMs, isLeased });

@@ -1,0 +1,33 @@
+// Stored values that have a JSON type, but are not JSON. Writes in place could leave them below level
+// 31 (invariant: json-is-json). A cluster refuses such a value, so it is put back with the type that
+// the store would give it now. In a bulk load, only a refusal starts that check.
+
+import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { BYTES_TYPE } from "../../base/content_type.ts";
+import type { BatchResult } from "../../client/mod.ts";
+import { findEditedType } from "../../store/commands/edited_type.ts";
+import type { Context } from "../context.ts";
+import { keyText, preferText } from "../format.ts";
+import type { TimedOperation } from "./shared_puts.ts";
+
+/** Returns an operation to send instead of one that has failed, or undefined if there is none. */
+export type Mend = (operation: TimedOperation, result: BatchResult) => TimedOperation | undefined;
+
+/** Returns the type with which a stored value can be written. `value` has one character per byte. */
+export function findValidType(contentType: string, value: string): string {
+  return findEditedType(contentType, BYTES_TYPE, value);
+}
+
+/** Returns a function that changes the type of a refused value, and tells the user. */
+export function mendBrokenJson(context: Pick<Context, "note">): Mend {
+  return (put, result) => {
+    if (put.op !== "put" || result.op !== "error" || result.error.code !== "invalid-json") return;
+    const bytes = typeof put.value === "string" ? utf8Bytes(put.value) : put.value as Uint8Array;
+    const contentType = findValidType(put.contentType!, latin1FromBytes(bytes));
+    if (contentType === put.contentType) return;
+    context.note(
+      `kv: ${keyText(preferText(put.key))} is not valid JSON, so its type is ${contentType}`,
+    );
+    return { ...put, contentType };
+  };
+}

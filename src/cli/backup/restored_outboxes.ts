@@ -18,6 +18,7 @@ import type { Kv } from "../../client/mod.ts";
 import { plainValue } from "../../store/value.ts";
 import type { Context } from "../context.ts";
 import { decodeLatin1, formatCounted } from "../format.ts";
+import { mendBrokenJson } from "../transfer/broken_json.ts";
 import { BulkWriter } from "../transfer/bulk_writer.ts";
 import type { PlainValue } from "./restored_keys.ts";
 
@@ -36,7 +37,7 @@ export class RestoredOutboxes {
   /** `isInUse` tells that the cluster has, or may have, keys that are newer than the backup. */
   constructor(kv: Kv, context: Context, isInUse: boolean) {
     this.#context = context;
-    this.#writer = new BulkWriter(kv, context);
+    this.#writer = new BulkWriter(kv, context, mendBrokenJson(context));
     this.#isInUse = isInUse;
   }
 

@@ -77,9 +77,9 @@ async function verifyFile(
   }
   keys.hasValidTypes = unexpired.hasValidTypes = true;
   const retyped = unexpired.computeContent();
-  if (isFound(retyped) || isFound(keys.computeContent())) {
-    return context.note("kv: the cluster matches the backup, apart from the types of invalid JSON");
-  }
+  const match = "kv: the cluster matches the backup, apart from the types of invalid JSON";
+  if (isFound(keys.computeContent())) return context.note(match);
+  if (isFound(retyped)) return context.note(`${match} and keys that have expired`);
   const hasLastingKeys = hasSameTypes || found.lasting.hash === retyped.lasting.hash;
   const where = hasLastingKeys ? "only in keys with a TTL" : "in keys without a TTL";
   throw new Exit(

@@ -4,7 +4,7 @@
 
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { BYTES_TYPE } from "../../base/content_type.ts";
-import type { BatchResult } from "../../client/mod.ts";
+import type { BatchResult, Key } from "../../client/mod.ts";
 import { findEditedType } from "../../store/commands/edited_type.ts";
 import type { Context } from "../context.ts";
 import { keyText, preferText } from "../format.ts";
@@ -18,16 +18,30 @@ export function findValidType(contentType: string, value: string): string {
   return findEditedType(contentType, BYTES_TYPE, value);
 }
 
-/** Returns a function that changes the type of a refused value, and tells the user. */
+/** Works like `findValidType`, and tells the user of a change. */
+export function chooseWrittenType(
+  context: Pick<Context, "note">,
+  key: Key,
+  stored: string,
+  value: string,
+): string {
+  const type = findValidType(stored, value);
+  if (type === stored) return type;
+  context.note(`kv: ${keyText(preferText(key))} is not valid JSON, so its type is ${type}`);
+  return type;
+}
+
+/** Returns a function that changes the type of a refused value. */
 export function mendBrokenJson(context: Pick<Context, "note">): Mend {
   return (put, result) => {
     if (put.op !== "put" || result.op !== "error" || result.error.code !== "invalid-json") return;
     const bytes = typeof put.value === "string" ? utf8Bytes(put.value) : put.value as Uint8Array;
-    const contentType = findValidType(put.contentType!, latin1FromBytes(bytes));
-    if (contentType === put.contentType) return;
-    context.note(
-      `kv: ${keyText(preferText(put.key))} is not valid JSON, so its type is ${contentType}`,
+    const contentType = chooseWrittenType(
+      context,
+      put.key,
+      put.contentType!,
+      latin1FromBytes(bytes),
     );
-    return { ...put, contentType };
+    return contentType === put.contentType ? undefined : { ...put, contentType };
   };
 }

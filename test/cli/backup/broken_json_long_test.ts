@@ -7,11 +7,12 @@ import { Folder, LoopbackCluster, seen } from "./loopback_cluster.ts";
 import { good, kv, startAgent } from "./repository_support.ts";
 
 const JSON_TYPE = "application/json";
-const VALUES = { binary: '"\xff"', text: '{"a":1}x', valid: '{"a":1}' };
+const VALUES = { binary: '"\xff"', text: '{"a":1}x', valid: '{"a":1}', "{outbox/a/b": "{" };
 const RESTORED = [
   ["binary", VALUES.binary, BYTES_TYPE],
   ["text", VALUES.text, TEXT_TYPE],
   ["valid", VALUES.valid, JSON_TYPE],
+  ["{outbox/a/b", "{", TEXT_TYPE],
 ];
 
 const listRecords = (cluster) =>
@@ -33,7 +34,7 @@ Deno.test("a restore and a merge keep the bytes of invalid JSON, and name its ke
 
   const { err, out } = await good(target, "restore", file);
   assertEquals(listRecords(target), RESTORED);
-  assertEquals(err.match(/\w+(?= is not valid JSON)/g), ["binary", "text"]);
+  assertEquals(err.match(/\S+(?= is not valid JSON)/g).sort(), ["binary", "text", "{outbox/a/b"]);
   assertMatch(out, /matches the backup, apart from the types of invalid JSON/);
   await good(target, "verify", file, "--cluster");
 

@@ -41,8 +41,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "caches that are keyed without a version",
     recipe: "deno test -A --no-check --filter another test/redis/collections_test.ts",
     file: "src/redis/collections/decoded_cache.ts",
-    target: "entry.revision === revision && entry.kind === kind",
-    replacement: "entry.kind === kind",
+    target: "entry?.revision === revision && entry.kind === kind",
+    replacement: "entry?.kind === kind",
   },
   {
     name: "absent-taken-for-untouched",

@@ -23,9 +23,24 @@ function sum(numbers: Iterable<number>): number {
   return [...numbers].reduce((total, number) => total + number, 0);
 }
 
+/** Returns the size of the snapshots that replicas could not load. Their stores are empty. */
+function measureUnloadedBytes(node: SimNode): number {
+  const waiting = [...replicasOf([node])].filter(({ replica }) => replica.needsSnapshot);
+  return sum(waiting.map(({ partition }) => {
+    const files = [...node.disk.measureFiles()].filter(([path]) => findGroup(path) === partition);
+    return Math.max(0, ...files.map(([, sizeBytes]) => sizeBytes));
+  }));
+}
+
+/** Returns the group of a snapshot file, or undefined for another file. */
+function findGroup(path: string): PartitionId | undefined {
+  return path.endsWith(".snap") ? parseInt(path.slice(path.lastIndexOf("/") + 1)) : undefined;
+}
+
 /** Returns the size that the WAL of `node` may have. */
 export function measureWalBound(node: SimNode): number {
-  const dataBytes = sum(listStores([node]).map(({ snapshotBytes }) => snapshotBytes));
+  const dataBytes = sum(listStores([node]).map(({ snapshotBytes }) => snapshotBytes)) +
+    measureUnloadedBytes(node);
   return Math.max(LOG_SIZE_BYTES_MAX, dataBytes) + SPARE_SEGMENTS * WAL_SEGMENT_SIZE_BYTES;
 }
 
@@ -51,11 +66,8 @@ function findInFiles(node: SimNode): string | undefined {
     return `the segments ${found.map((file) => file.join("="))} exceed ${boundBytes} bytes`;
   }
   const { hosting } = node.process!.running!.node;
-  const snapshots = Map.groupBy(
-    files.map(([path]) => path).filter((path) => path.endsWith(".snap")),
-    (path) => Number.parseInt(path.slice(path.lastIndexOf("/") + 1)),
-  );
-  for (const [partition, paths] of snapshots) {
+  for (const [partition, paths] of Map.groupBy(files.map(([path]) => path), findGroup)) {
+    if (partition === undefined) continue;
     const hosted = hosting.get(partition);
     // A damaged replica writes no snapshots, and keeps those that it found for a recovery.
     if (hosted?.kind === "damaged") continue;

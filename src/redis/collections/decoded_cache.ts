@@ -74,6 +74,7 @@ export class DecodedCache {
   }
 
   keep(key: Key, entry: CacheEntry): void {
+    // Reach: REDIS_KEPT_SIZE_BYTES_MAX
     this.#entries.set(key, entry);
   }
 

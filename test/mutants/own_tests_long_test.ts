@@ -6,6 +6,7 @@ import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 import { lockFlag } from "../../scripts/support/lock_file.ts";
+import { BUILT_VARIABLE } from "../../scripts/support/node_script.ts";
 import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -38,7 +39,8 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
         const { code, stdout } = await new Deno.Command(Deno.execPath(), {
           args: [operation, lockFlag("."), "--fail-fast", ...words],
           cwd: tree.folder,
-          env: { NO_COLOR: "1" },
+          // The runner's bundles have no mutant.
+          env: { NO_COLOR: "1", [BUILT_VARIABLE]: "" },
           signal: AbortSignal.timeout(TIMEOUT_MS),
         }).output();
         assert(code !== 0, `${mutant.recipe} passes with the mutant: strengthen that test`);

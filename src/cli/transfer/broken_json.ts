@@ -1,6 +1,6 @@
 // Stored values that have a JSON type, but are not JSON. Writes in place could leave them below level
-// 31 (invariant: json-is-json). A cluster refuses such a value, so it is put back with the type that
-// the store would give it now. In a bulk load, only a refusal starts that check.
+// 31 (invariant: json-is-json). A cluster rejects such a value, so it is restored with the type that
+// the store would give it now. In a bulk load, only a rejection starts that check.
 
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { BYTES_TYPE } from "../../base/content_type.ts";
@@ -18,7 +18,7 @@ export function findValidType(contentType: string, value: string): string {
   return findEditedType(contentType, BYTES_TYPE, value);
 }
 
-/** Works like `findValidType`, and tells the user of a change. */
+/** Works like `findValidType`, and reports a changed type. */
 export function chooseWrittenType(
   context: Pick<Context, "note">,
   key: Key,
@@ -31,7 +31,7 @@ export function chooseWrittenType(
   return type;
 }
 
-/** Returns a function that changes the type of a refused value. */
+/** Returns a function that changes the type of a rejected value. */
 export function mendBrokenJson(context: Pick<Context, "note">): Mend {
   return (put, result) => {
     if (put.op !== "put" || result.op !== "error" || result.error.code !== "invalid-json") return;
